@@ -1,5 +1,5 @@
 //! A fault-injecting proxy in front of a real S3 server. It delays requests, responds with 500 or 503, and drops responses to requests that
-//! succeeded. It can also answer as other stores do.
+//! succeeded. It can also imitate the deviating behaviour of other S3-compatible stores.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -29,29 +29,30 @@ const BODY_BYTES_MAX: usize = 256 << 20;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults {
     /// Probability that the proxy responds with 500 or 503 without forwarding the request.
-    pub refused: f64,
+    pub rejection_probability: f64,
     /// Probability that the server executes the request, but the connection closes before the response.
-    pub answer_lost: f64,
+    pub lost_response_probability: f64,
     /// Probability that the server executes the request, but the proxy responds with 500.
-    pub answer_wrong: f64,
+    pub false_error_probability: f64,
     /// Each request is delayed by a random time up to this long.
     pub delay_max: Duration,
 }
 
-/// A way in which a store differs from the server behind the proxy.
+/// A behaviour of a real object store that the S3 server behind the proxy does not have, and that the proxy can imitate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quirk {
     /// Cloudflare R2 answers 501 to a part that has a SHA-256 checksum.
     RefusesChecksumsOfParts,
     /// Some older stores answer 400 to every request with a checksum header.
     RefusesAllChecksums,
-    /// S3 answers 409 to a create that races with another request, and stores nothing. Here, the first create of each key does.
+    /// S3 responds with 409 and stores nothing if a conditional create races with another request. The proxy does so for the first create
+    /// of each key.
     Conflicts,
 }
 
-/// The proxy. It stops accepting connections when dropped.
+/// An HTTP proxy that injects faults into the requests to an S3 server. It stops accepting connections when dropped.
 #[derive(Debug)]
-pub struct BadS3 {
+pub struct FaultyS3Proxy {
     address: SocketAddr,
     shared: Arc<Shared>,
     task: JoinHandle<()>,
@@ -63,7 +64,7 @@ struct Shared {
     client: Client<HttpConnector, Full<Bytes>>,
     faults: Mutex<Faults>,
     quirk: Mutex<Option<Quirk>>,
-    /// The paths whose first create has been refused.
+    /// The object paths whose first conditional create has already been rejected with 409.
     conflicted: Mutex<BTreeSet<String>>,
     rng: Mutex<StdRng>,
     failed_requests: AtomicU64,
@@ -78,10 +79,11 @@ enum Outcome {
     AnswerWrong,
 }
 
-impl BadS3 {
-    /// Starts a proxy in front of `upstream`, which is given as `host:port`. It injects no faults until [`set`](Self::set) is called.
+impl FaultyS3Proxy {
+    /// Starts a proxy in front of `upstream`, which is given as `host:port`. It injects no faults until [`set_faults`](Self::set_faults) is
+    /// called.
     pub async fn start(upstream: &str, seed: u64) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.context("bind")?;
+        let listener = TcpListener::bind("127.0.0.1:0").await.context("bind the S3 proxy to a loopback port")?;
         let address = listener.local_addr()?;
         let shared = Arc::new(Shared {
             upstream: upstream.to_owned(),
@@ -110,11 +112,11 @@ impl BadS3 {
     }
 
     /// Sets the faults for all later requests.
-    pub fn set(&self, faults: Faults) {
+    pub fn set_faults(&self, faults: Faults) {
         *self.shared.faults.lock() = faults;
     }
 
-    /// Sets the quirk for all later requests.
+    /// Makes the proxy imitate the given store behaviour for all later requests.
     pub fn imitate(&self, quirk: Quirk) {
         *self.shared.quirk.lock() = Some(quirk);
     }
@@ -125,7 +127,7 @@ impl BadS3 {
     }
 }
 
-impl Drop for BadS3 {
+impl Drop for FaultyS3Proxy {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -136,14 +138,17 @@ impl Shared {
         let faults = *self.faults.lock();
         let mut rng = self.rng.lock();
         let delay = faults.delay_max.mul_f64(rng.random_range(0.0..1.0));
+        // One random number selects at most one fault, because the probabilities are laid end to end on the interval from 0 to 1.
         let point: f64 = rng.random_range(0.0..1.0);
         let status =
             if rng.random_bool(0.5) { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::SERVICE_UNAVAILABLE };
-        let outcome = if point < faults.refused {
+        let outcome = if point < faults.rejection_probability {
             Outcome::Refused(status)
-        } else if point < faults.refused + faults.answer_lost {
+        } else if point < faults.rejection_probability + faults.lost_response_probability {
             Outcome::AnswerLost
-        } else if point < faults.refused + faults.answer_lost + faults.answer_wrong {
+        } else if point
+            < faults.rejection_probability + faults.lost_response_probability + faults.false_error_probability
+        {
             Outcome::AnswerWrong
         } else {
             Outcome::Served
@@ -151,7 +156,8 @@ impl Shared {
         (delay, outcome)
     }
 
-    /// Returns the status, the code and the message with which the quirk refuses a request.
+    /// Returns the HTTP status, S3 error code and message with which the imitated store would reject this request, or `None` if it would
+    /// accept the request.
     fn apply_quirk(&self, request: &Request<Incoming>) -> Option<(u16, &'static str, &'static str)> {
         let headers = request.headers();
         let has_checksum = headers.keys().any(|name| name.as_str().starts_with("x-amz-checksum-"));
@@ -206,7 +212,7 @@ async fn serve(shared: Arc<Shared>, request: Request<Incoming>) -> anyhow::Resul
     let answered = shared.forward(request).await?;
     match outcome {
         Outcome::AnswerWrong => answer(StatusCode::INTERNAL_SERVER_ERROR),
-        Outcome::AnswerLost => bail!("the answer is lost"),
+        Outcome::AnswerLost => bail!("injected fault: the connection is closed without a response"),
         _ => Ok(answered),
     }
 }

@@ -66,7 +66,7 @@ impl std::error::Error for RpcError {}
 
 /// The result of an RPC call. The outer error means that the server did not respond or violated the protocol. The inner one is an error
 /// that the server returned.
-pub type Answer<T> = anyhow::Result<Result<T, RpcError>>;
+pub type RpcResult<T> = anyhow::Result<Result<T, RpcError>>;
 
 /// A client for one server, with an optional tenant and credentials. Cloning it is cheap.
 #[derive(Clone, Debug)]
@@ -83,9 +83,8 @@ impl Client {
         Self::with_builder(base, reqwest::Client::builder())
     }
 
-    /// Like [`new`](Self::new), for HTTPS. It trusts only the CA certificates in the PEM file `authorities`. gRPC over TLS is not
-    /// supported.
-    pub fn trusting(base: &str, authorities: &Path) -> anyhow::Result<Self> {
+    /// Creates a client for HTTPS that trusts only the CA certificates in the PEM file `authorities`. gRPC over TLS is not supported.
+    pub fn with_ca_certificates(base: &str, authorities: &Path) -> anyhow::Result<Self> {
         let authorities = reqwest::Certificate::from_pem_bundle(&std::fs::read(authorities)?)?;
         Ok(Self::with_builder(base, reqwest::Client::builder().tls_certs_only(authorities)))
     }
@@ -123,8 +122,8 @@ impl Client {
         Ok(self.request(reqwest::Method::GET, path).send().await?.error_for_status()?.bytes().await?.to_vec())
     }
 
-    /// Like [`get_bytes`](Self::get_bytes), with extra headers.
-    pub async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<Vec<u8>> {
+    /// Sends a GET request with extra headers and returns the body. Fails on an error status.
+    pub async fn get_with_headers(&self, path: &str, headers: &[(&str, &str)]) -> anyhow::Result<Vec<u8>> {
         let mut request = self.request(reqwest::Method::GET, path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -137,8 +136,13 @@ impl Client {
         Ok(self.request(reqwest::Method::POST, path).send().await?.status().as_u16())
     }
 
-    /// Like [`json`](Self::json), but also returns the `x-flamelake-partial` header, which says what a partial result leaves out.
-    pub async fn json_or_partial(&self, method: &str, request: &Value) -> anyhow::Result<(u16, Option<String>, Value)> {
+    /// Calls a Connect method with untyped JSON. Returns the status, the `x-flamelake-partial` header and the response body. That header
+    /// describes the data that is missing from a partial result.
+    pub async fn json_with_partial_note(
+        &self,
+        method: &str,
+        request: &Value,
+    ) -> anyhow::Result<(u16, Option<String>, Value)> {
         let request = self.request(reqwest::Method::POST, &format!("/{method}")).json(request);
         let response = request.send().await?;
         let partial = response.headers().get("x-flamelake-partial").and_then(|value| value.to_str().ok());
@@ -171,11 +175,15 @@ impl Client {
     pub async fn json(&self, method: &str, request: &Value) -> anyhow::Result<(u16, Value)> {
         let body = request.to_string().into_bytes();
         let (status, _, body) = self.post(&format!("/{method}"), &[("content-type", "application/json")], body).await?;
-        Ok((status, serde_json::from_slice(&body).with_context(|| format!("{method}: {status}, not JSON"))?))
+        Ok((
+            status,
+            serde_json::from_slice(&body)
+                .with_context(|| format!("{method}: the response with status {status} is not JSON"))?,
+        ))
     }
 
     /// Calls a unary method, such as `querier.v1.QuerierService/Series`, over the given protocol.
-    pub async fn call<Req, Resp>(&self, protocol: Protocol, method: &str, request: &Req) -> Answer<Resp>
+    pub async fn call<Req, Resp>(&self, protocol: Protocol, method: &str, request: &Req) -> RpcResult<Resp>
     where
         Req: Message + Serialize + Clone + 'static,
         Resp: Message + DeserializeOwned + Default + 'static,
@@ -197,12 +205,12 @@ impl Client {
         path: &str,
         request: &Req,
         zip: bool,
-    ) -> Answer<Resp> {
+    ) -> RpcResult<Resp> {
         let (status, body) = self.connect(path, "application/json", serde_json::to_vec(request)?, zip).await?;
         if status != 200 {
             return Ok(Err(connect_error(&body)?));
         }
-        Ok(Ok(serde_json::from_slice(&body).context("an answer in JSON")?))
+        Ok(Ok(serde_json::from_slice(&body).context("decode the response as JSON")?))
     }
 
     async fn connect_proto<Req: Message, Resp: Message + Default>(
@@ -210,12 +218,12 @@ impl Client {
         path: &str,
         request: &Req,
         zip: bool,
-    ) -> Answer<Resp> {
+    ) -> RpcResult<Resp> {
         let (status, body) = self.connect(path, "application/proto", request.encode_to_vec(), zip).await?;
         if status != 200 {
             return Ok(Err(connect_error(&body)?));
         }
-        Ok(Ok(Resp::decode(body.as_slice()).context("an answer in protobuf")?))
+        Ok(Ok(Resp::decode(body.as_slice()).context("decode the response as protobuf")?))
     }
 
     async fn connect(
@@ -232,7 +240,7 @@ impl Client {
         Ok((status, body))
     }
 
-    async fn grpc<Req, Resp>(&self, path: &str, request: &Req, zip: bool) -> Answer<Resp>
+    async fn grpc<Req, Resp>(&self, path: &str, request: &Req, zip: bool) -> RpcResult<Resp>
     where
         Req: Message + Clone + 'static,
         Resp: Message + Default + 'static,
@@ -260,8 +268,9 @@ impl Client {
         })
     }
 
-    async fn grpc_web<Req: Message, Resp: Message + Default>(&self, path: &str, request: &Req) -> Answer<Resp> {
+    async fn grpc_web<Req: Message, Resp: Message + Default>(&self, path: &str, request: &Req) -> RpcResult<Resp> {
         let message = request.encode_to_vec();
+        // A gRPC-Web frame consists of one flag byte, the length as four big-endian bytes, and the content.
         let mut body = vec![0];
         body.extend((message.len() as u32).to_be_bytes());
         body.extend(message);
@@ -272,6 +281,7 @@ impl Client {
             .body(body);
         let response = request.send().await?;
         let header = |name: &str| response.headers().get(name).and_then(|v| v.to_str().ok()).map(str::to_owned);
+        // A response without a message can carry its status in the HTTP headers instead of a trailer frame.
         let mut trailers = [header("grpc-status"), header("grpc-message")];
         let body = response.bytes().await?;
         let mut rest = &body[..];
@@ -279,14 +289,15 @@ impl Client {
         while rest.len() >= 5 {
             let flag = rest[0];
             let length = u32::from_be_bytes([rest[1], rest[2], rest[3], rest[4]]) as usize;
-            let frame = rest.get(5..5 + length).context("a gRPC-Web frame is cut short")?;
+            let frame = rest.get(5..5 + length).context("a gRPC-Web frame is truncated")?;
             rest = &rest[5 + length..];
+            // The highest bit of the flag marks the frame that contains the trailers.
             if flag & 0x80 == 0 {
                 answer = Some(Resp::decode(frame)?);
                 continue;
             }
             for line in std::str::from_utf8(frame)?.lines() {
-                let (name, value) = line.split_once(':').context("a trailer line")?;
+                let (name, value) = line.split_once(':').context("a gRPC-Web trailer line has no colon")?;
                 match name {
                     "grpc-status" => trailers[0] = Some(value.trim().to_owned()),
                     "grpc-message" => trailers[1] = Some(value.trim().to_owned()),
@@ -295,8 +306,8 @@ impl Client {
             }
         }
         let [status, text] = trailers;
-        match status.context("no grpc-status")?.parse()? {
-            0 => Ok(Ok(answer.context("status 0 without a message")?)),
+        match status.context("the gRPC-Web response has no grpc-status")?.parse()? {
+            0 => Ok(Ok(answer.context("the gRPC-Web response reports success but has no message")?)),
             code => Ok(Err(RpcError { code: grpc_code(code), message: percent_decoded(&text.unwrap_or_default()) })),
         }
     }
@@ -315,7 +326,7 @@ impl Client {
 }
 
 fn connect_error(body: &[u8]) -> anyhow::Result<RpcError> {
-    let body: Value = serde_json::from_slice(body).context("an error body in JSON")?;
+    let body: Value = serde_json::from_slice(body).context("decode the error response as JSON")?;
     let text = |key: &str| body.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     Ok(RpcError { code: text("code"), message: text("message") })
 }
@@ -359,8 +370,8 @@ fn percent_decoded(text: &str) -> String {
 /// Compresses with gzip at the default level.
 pub fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(bytes).expect("a Vec takes every byte");
-    encoder.finish().expect("a Vec takes every byte")
+    encoder.write_all(bytes).expect("writing to a Vec cannot fail");
+    encoder.finish().expect("writing to a Vec cannot fail")
 }
 
 fn gunzip(bytes: &[u8]) -> anyhow::Result<Vec<u8>> {

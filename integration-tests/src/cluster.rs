@@ -11,7 +11,7 @@ use flamelake_testkit::certificates::Authority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
 use flamelake_testkit::{Etcd, SkipKind, skip};
 
-use crate::wire::Wire;
+use crate::wire::TcpProxy;
 use crate::{Client, Server, ServerOptions};
 
 /// A running cluster. Dropping it kills all of its processes and deletes their data.
@@ -33,18 +33,18 @@ struct Tmpfs(PathBuf);
 
 impl Tmpfs {
     /// Mounts a tmpfs on `folder`. If that is not possible, reports a skip and returns `None`.
-    fn mount(who: &str, folder: &Path, size: &str) -> Option<Self> {
+    fn mount(test_name: &str, folder: &Path, size: &str) -> Option<Self> {
         let options = format!("size={size}");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(folder).output();
         match mounted {
             Ok(output) if output.status.success() => Some(Self(folder.to_owned())),
             Ok(output) => {
                 let error = String::from_utf8_lossy(&output.stderr);
-                skip(who, SkipKind::Machine, format!("cannot mount a file system\n{}", error.trim()));
+                skip(test_name, SkipKind::Machine, format!("cannot mount a file system\n{}", error.trim()));
                 None
             }
             Err(error) => {
-                skip(who, SkipKind::Machine, format!("cannot mount a file system\n{error}"));
+                skip(test_name, SkipKind::Machine, format!("cannot mount a file system\n{error}"));
                 None
             }
         }
@@ -59,52 +59,60 @@ impl Drop for Tmpfs {
 
 /// The proxies through which one process communicates. A test can cut each of them.
 #[derive(Debug)]
-pub struct Wires {
-    /// Its connections to each etcd member.
-    pub etcd: Vec<Wire>,
-    /// Its connections to the S3 server.
-    pub bucket: Wire,
-    /// The connections from other Flamelake processes to it.
-    pub incoming: Wire,
+pub struct ProcessProxies {
+    /// The proxies for the connections from the process to etcd, one per etcd member.
+    pub etcd: Vec<TcpProxy>,
+    /// The proxy for the connections from the process to the S3 server.
+    pub bucket: TcpProxy,
+    /// The proxy for the connections from other Flamelake processes to this process.
+    pub incoming: TcpProxy,
 }
 
 impl Cluster {
     /// Starts etcd and an S3 server, but no Flamelake process. If either is not installed, reports a skip and returns `None`.
-    pub fn prepare(who: &str, options: ServerOptions) -> anyhow::Result<Option<Self>> {
-        Self::prepare_with(who, options, 1)
+    pub fn prepare(test_name: &str, options: ServerOptions) -> anyhow::Result<Option<Self>> {
+        Self::prepare_with_etcd_members(test_name, options, 1)
     }
 
     /// Like [`prepare`](Self::prepare), with an etcd cluster of `etcds` members.
-    pub fn prepare_with(who: &str, options: ServerOptions, etcds: usize) -> anyhow::Result<Option<Self>> {
+    pub fn prepare_with_etcd_members(
+        test_name: &str,
+        options: ServerOptions,
+        etcds: usize,
+    ) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
-        Self::prepare_in(who, options, etcds, folder, None)
+        Self::prepare_in(test_name, options, etcds, folder, None)
     }
 
     /// Like [`prepare`](Self::prepare), but the S3 server stores its objects on a tmpfs. `size` uses the syntax of `mount`, such as `64m`.
-    pub fn prepare_on_disk(who: &str, options: ServerOptions, size: &str) -> anyhow::Result<Option<Self>> {
+    pub fn prepare_on_tmpfs(test_name: &str, options: ServerOptions, size: &str) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
-        let Some(disk) = Tmpfs::mount(who, folder.path(), size) else { return Ok(None) };
-        Self::prepare_in(who, options, 1, folder, Some(disk))
+        let Some(disk) = Tmpfs::mount(test_name, folder.path(), size) else { return Ok(None) };
+        Self::prepare_in(test_name, options, 1, folder, Some(disk))
     }
 
     fn prepare_in(
-        who: &str,
+        test_name: &str,
         options: ServerOptions,
         etcds: usize,
         folder: tempfile::TempDir,
         disk: Option<Tmpfs>,
     ) -> anyhow::Result<Option<Self>> {
-        let Some(s3) = S3Server::start(who, folder.path())? else { return Ok(None) };
-        let Some(etcds) = Etcd::start_several(who, etcds) else { return Ok(None) };
+        let Some(s3) = S3Server::start(test_name, folder.path())? else { return Ok(None) };
+        let Some(etcds) = Etcd::start_several(test_name, etcds) else { return Ok(None) };
         Ok(Some(Self::from_parts(etcds, s3, folder, disk, options.flag("storage.s3.insecure=true"))))
     }
 
     /// Like [`prepare`](Self::prepare), but etcd and the S3 server use TLS with certificates from `authority`. etcd also requires client
     /// certificates.
-    pub fn prepare_with_tls(who: &str, options: ServerOptions, authority: &Authority) -> anyhow::Result<Option<Self>> {
+    pub fn prepare_with_tls(
+        test_name: &str,
+        options: ServerOptions,
+        authority: &Authority,
+    ) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
-        let Some(s3) = S3Server::start_with_tls(who, folder.path(), authority)? else { return Ok(None) };
-        let Some(etcd) = Etcd::start_with_tls(who, authority) else { return Ok(None) };
+        let Some(s3) = S3Server::start_with_tls(test_name, folder.path(), authority)? else { return Ok(None) };
+        let Some(etcd) = Etcd::start_with_tls(test_name, authority) else { return Ok(None) };
         let trusted = authority.certificate();
         let own = authority.issue("etcd-client");
         let flags = [
@@ -134,28 +142,35 @@ impl Cluster {
             format!("ring.etcd.endpoints={}", endpoints.join(",")),
             "ring.instance-addr=127.0.0.1".to_owned(),
         ];
-        // Many tests push profiles one at a time, and each push waits until its log segment is written. A short interval keeps them fast.
+        // Many tests push profiles one at a time, and each push waits until its log segment is written. A short flush interval keeps those
+        // tests fast.
         let options = options.flags(flags.iter().map(String::as_str)).default_flag("log.flush-interval=20ms");
-        // Most tests have one small tenant, and need its rows on whichever ingester they break.
+        // Spread every tenant over all ingesters. Most tests have one small tenant, which must have rows on whichever ingester the test
+        // breaks.
         let options = options.default_flag("distributor.tenant-rate-per-shard=0");
         Self { etcds, s3, options, servers: BTreeMap::new(), disk, folder }
     }
 
-    /// Like [`prepare`](Self::prepare), and also starts one Flamelake process for each `(name, target)`.
-    pub async fn start(who: &str, options: ServerOptions, processes: &[(&str, &str)]) -> anyhow::Result<Option<Self>> {
-        let Some(mut cluster) = Self::prepare(who, options)? else { return Ok(None) };
+    /// Starts etcd, an S3 server, and one Flamelake process for each `(name, target)`. If etcd or the S3 server is not installed, reports a
+    /// skip and returns `None`.
+    pub async fn start(
+        test_name: &str,
+        options: ServerOptions,
+        processes: &[(&str, &str)],
+    ) -> anyhow::Result<Option<Self>> {
+        let Some(mut cluster) = Self::prepare(test_name, options)? else { return Ok(None) };
         for (name, target) in processes {
             cluster.add(name, target).await?;
         }
         Ok(Some(cluster))
     }
 
-    /// Starts another process and waits until it is ready.
+    /// Starts another Flamelake process with the roles in `target`, and waits until it is ready.
     pub async fn add(&mut self, name: &str, target: &str) -> anyhow::Result<()> {
-        self.add_with(name, target, &[]).await
+        self.add_with_flags(name, target, &[]).await
     }
 
-    /// Like [`add`](Self::add), with extra environment variables.
+    /// Starts another Flamelake process with extra environment variables, and waits until it is ready.
     pub async fn add_with_env(&mut self, name: &str, target: &str, env: &[(&str, &str)]) -> anyhow::Result<()> {
         let options =
             env.iter().fold(self.process(name, target, &[]), |options, (name, value)| options.env(name, value));
@@ -164,24 +179,24 @@ impl Cluster {
         Ok(())
     }
 
-    /// Like [`add`](Self::add), with extra flags.
-    pub async fn add_with(&mut self, name: &str, target: &str, flags: &[&str]) -> anyhow::Result<()> {
+    /// Starts another Flamelake process with extra flags, and waits until it is ready.
+    pub async fn add_with_flags(&mut self, name: &str, target: &str, flags: &[&str]) -> anyhow::Result<()> {
         let server = Server::start(self.process(name, target, flags)).await.with_context(|| format!("start {name}"))?;
         self.servers.insert(name.to_owned(), server);
         Ok(())
     }
 
-    /// Like [`add`](Self::add), but the process's connections to etcd and the bucket, and those from other processes, go through the
-    /// returned proxies.
-    pub async fn add_wired(&mut self, name: &str, target: &str) -> anyhow::Result<Wires> {
+    /// Starts another Flamelake process and waits until it is ready. Its connections to etcd and the bucket, and the connections from other
+    /// processes, go through the returned proxies.
+    pub async fn add_behind_proxies(&mut self, name: &str, target: &str) -> anyhow::Result<ProcessProxies> {
         let mut server = Server::prepare(self.process(name, target, &[]))?;
         let mut etcd = Vec::new();
         for one in &self.etcds {
-            etcd.push(Wire::to(&one.endpoint()).await?);
+            etcd.push(TcpProxy::start(&one.endpoint()).await?);
         }
-        let bucket = Wire::to(&self.s3.endpoint()).await?;
-        let incoming = Wire::to(&server.internal_endpoint()).await?;
-        let endpoints: Vec<String> = etcd.iter().map(Wire::endpoint).collect();
+        let bucket = TcpProxy::start(&self.s3.endpoint()).await?;
+        let incoming = TcpProxy::start(&server.internal_endpoint()).await?;
+        let endpoints: Vec<String> = etcd.iter().map(TcpProxy::endpoint).collect();
         server.set_flags(&[
             format!("ring.etcd.endpoints={}", endpoints.join(",")),
             format!("storage.s3.endpoint={}", bucket.endpoint()),
@@ -189,12 +204,12 @@ impl Cluster {
         ]);
         server.launch().await.with_context(|| format!("start {name}"))?;
         self.servers.insert(name.to_owned(), server);
-        Ok(Wires { etcd, bucket, incoming })
+        Ok(ProcessProxies { etcd, bucket, incoming })
     }
 
-    /// Fills the tmpfs that [`prepare_on_disk`](Self::prepare_on_disk) mounted, so that no space is left.
+    /// Fills the tmpfs that [`prepare_on_tmpfs`](Self::prepare_on_tmpfs) mounted, so that no space is left.
     pub fn fill_disk(&self) -> anyhow::Result<()> {
-        ensure!(self.disk.is_some(), "the objects lie on the disk of the machine");
+        ensure!(self.disk.is_some(), "fill_disk requires a cluster from prepare_on_tmpfs");
         let mut file = File::create(self.folder.path().join("filler"))?;
         for size in [1 << 20, 4 << 10, 1] {
             let chunk = vec![0; size];
@@ -224,9 +239,9 @@ impl Cluster {
     }
 
     /// Starts another process without waiting until it is ready.
-    pub fn begin(&mut self, name: &str, target: &str) -> anyhow::Result<()> {
+    pub fn add_without_waiting(&mut self, name: &str, target: &str) -> anyhow::Result<()> {
         let mut server = Server::prepare(self.process(name, target, &[]))?;
-        server.begin()?;
+        server.launch_without_waiting()?;
         self.servers.insert(name.to_owned(), server);
         Ok(())
     }
@@ -256,7 +271,7 @@ impl Cluster {
         self.servers.iter_mut().map(|(name, server)| (name.as_str(), server))
     }
 
-    /// Makes the named ingesters write all their heads as blocks and commit them.
+    /// Makes the named ingesters write all profiles that they hold in memory as blocks, and commit those blocks.
     pub async fn flush(&self, ingesters: &[&str]) -> anyhow::Result<()> {
         for name in ingesters {
             self.servers[*name].flush().await?;

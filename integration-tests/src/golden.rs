@@ -11,23 +11,23 @@ use serde_json::Value;
 
 use crate::Server;
 
-/// The table of recorded answers that are wrong, each with the reason.
+/// The table of recorded queries whose recorded responses are known to be wrong, each with the reason. These queries are not replayed.
 const WRONG: &str = include_str!("../golden-wrong.tsv");
 
 /// The folder of recorded scenarios, and the scenarios to replay.
 #[derive(Clone, Debug)]
-pub struct Golden {
+pub struct GoldenScenarios {
     folder: PathBuf,
     scenarios: Vec<String>,
 }
 
-impl Golden {
+impl GoldenScenarios {
     /// Finds the scenarios, or reports a skip if the folder or Python is absent. `FLAMELAKE_GOLDEN=a,b` selects scenarios by name.
     ///
     /// Fails if a line of `golden-wrong.tsv` matches no recorded query.
-    pub fn find(who: &str) -> anyhow::Result<Option<Self>> {
-        let Some(folder) = shared_path(who, "golden") else { return Ok(None) };
-        if tools::program(who, "python3", &["--version"]).is_none() {
+    pub fn find(test_name: &str) -> anyhow::Result<Option<Self>> {
+        let Some(folder) = shared_path(test_name, "golden") else { return Ok(None) };
+        if tools::program(test_name, "python3", &["--version"]).is_none() {
             return Ok(None);
         }
         let folder = folder.canonicalize()?;
@@ -58,7 +58,7 @@ impl Golden {
             let rows = fs::read_to_string(self.folder.join(scenario).join("pushes.jsonl"))?;
             for (at, row) in rows.lines().enumerate() {
                 let row: Value = serde_json::from_str(row)?;
-                let path = row["path"].as_str().context("a row has a path")?;
+                let path = row["path"].as_str().context("a recorded push has no path")?;
                 let (body, content_type) = match row.get("request") {
                     Some(request) => (request.to_string().into_bytes(), "application/json"),
                     None => (STANDARD.decode(text(&row, "body"))?, text(&row, "contentType")),
@@ -69,7 +69,7 @@ impl Golden {
                 let accepted = row["accept_status"].as_array().cloned().unwrap_or_default();
                 let fits = row["status"] == status || accepted.iter().any(|a| *a == status);
                 let answer = String::from_utf8_lossy(&answer).into_owned();
-                ensure!(fits, "{scenario} push {at}: {status}, recorded {}: {answer}", row["status"]);
+                ensure!(fits, "push {at} of {scenario} got {status} instead of {}: {answer}", row["status"]);
                 after_each(server).await?;
             }
         }

@@ -8,20 +8,20 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use tokio::task::JoinHandle;
 
-use crate::answers::{Range, flame, flame_sum, series_sum};
+use crate::answers::{TimeRange, query_cpu_sum, query_cpu_tree, tree_total};
 use crate::pushes::push;
-use crate::{Client, Server, Tree, cpu_profile, now_ns, push_request};
+use crate::{CallTree, Client, Server, cpu_profile, now_ns, push_request};
 
 /// The number of clients that push concurrently.
 const CLIENTS: usize = 6;
 /// How long a failing query is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The profiles that were sent and those that were acknowledged. Each has a unique function with the value 1, so a flame graph shows how
-/// often it was counted.
+/// A record of which profiles were sent and which were acknowledged. Each profile has a unique function with the value 1, so a flame graph
+/// shows how often the server counted that profile.
 #[derive(Debug)]
-pub struct Ledger {
-    range: Range,
+pub struct PushLedger {
+    range: TimeRange,
     sent: Mutex<HashSet<String>>,
     acknowledged: Mutex<HashSet<String>>,
     stop: AtomicBool,
@@ -29,12 +29,12 @@ pub struct Ledger {
 
 /// Background clients that push until they are stopped.
 #[derive(Debug)]
-pub struct Pushers {
-    ledger: Arc<Ledger>,
+pub struct BackgroundPushers {
+    ledger: Arc<PushLedger>,
     clients: Vec<JoinHandle<()>>,
 }
 
-impl Pushers {
+impl BackgroundPushers {
     /// Starts the clients. The first `retrying` of them resend a failed push until it is acknowledged, while the others move on.
     pub fn start(server: &Server, retrying: usize) -> Self {
         Self::start_on(&[server.client()], retrying)
@@ -42,8 +42,8 @@ impl Pushers {
 
     /// Like [`start`](Self::start), but spreads the clients round-robin over several servers.
     pub fn start_on(servers: &[Client], retrying: usize) -> Self {
-        let ledger = Arc::new(Ledger {
-            range: Range::around_now(),
+        let ledger = Arc::new(PushLedger {
+            range: TimeRange::around_now(),
             sent: Mutex::default(),
             acknowledged: Mutex::default(),
             stop: AtomicBool::new(false),
@@ -57,13 +57,13 @@ impl Pushers {
         Self { ledger, clients }
     }
 
-    /// The ledger, which the running clients keep updating.
-    pub fn ledger(&self) -> &Ledger {
+    /// The record of sent and acknowledged pushes, which the running clients keep updating.
+    pub fn ledger(&self) -> &PushLedger {
         &self.ledger
     }
 
     /// Stops the clients and returns the final ledger.
-    pub async fn stop(self) -> anyhow::Result<Arc<Ledger>> {
+    pub async fn stop(self) -> anyhow::Result<Arc<PushLedger>> {
         self.ledger.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
             client.await?;
@@ -72,7 +72,7 @@ impl Pushers {
     }
 }
 
-impl Ledger {
+impl PushLedger {
     /// The loop of one client: pushes unique profiles until it is stopped.
     async fn push(self: Arc<Self>, client: Client, number: usize, retries: bool, start_ns: i64) {
         for k in 0_i64.. {
@@ -99,13 +99,13 @@ impl Ledger {
         }
     }
 
-    /// The number of profiles that have been sent, whatever the answer.
-    pub fn sent(&self) -> usize {
+    /// The number of profiles that have been sent, whether or not the server acknowledged them.
+    pub fn sent_count(&self) -> usize {
         lock(&self.sent).len()
     }
 
     /// The number of profiles that have been acknowledged.
-    pub fn acknowledged(&self) -> usize {
+    pub fn acknowledged_count(&self) -> usize {
         lock(&self.acknowledged).len()
     }
 
@@ -120,31 +120,35 @@ impl Ledger {
         lock(&self.acknowledged).clone()
     }
 
-    /// Like [`verify`](Self::verify), but requires only the profiles of an earlier [`snapshot`](Self::snapshot).
+    /// Like [`verify`](Self::verify), but only the profiles in `acknowledged`, an earlier [`snapshot`](Self::snapshot), must be present.
     pub async fn verify_snapshot(&self, client: &Client, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
-        self.compare(&retry(|| flame(client, "{}", self.range)).await?, acknowledged)
+        self.compare(&retry(|| query_cpu_tree(client, "{}", self.range)).await?, acknowledged)
     }
 
-    /// Like [`verify`](Self::verify), but fails if the first query fails.
+    /// Like [`verify`](Self::verify), but does not retry a query that fails.
     pub async fn verify_once(&self, client: &Client) -> anyhow::Result<()> {
         let acknowledged = lock(&self.acknowledged).clone();
-        let tree = flame(client, "{}", self.range).await?;
+        let tree = query_cpu_tree(client, "{}", self.range).await?;
         self.compare(&tree, &acknowledged)
     }
 
     /// Like [`verify`](Self::verify), and also checks that the time series has the same total as the flame graph. The clients must have
     /// stopped.
-    pub async fn verify_at_rest(&self, client: &Client) -> anyhow::Result<()> {
+    pub async fn verify_with_time_series(&self, client: &Client) -> anyhow::Result<()> {
         let acknowledged = lock(&self.acknowledged).clone();
-        let tree = retry(|| flame(client, "{}", self.range)).await?;
+        let tree = retry(|| query_cpu_tree(client, "{}", self.range)).await?;
         self.compare(&tree, &acknowledged)?;
-        let series = retry(|| series_sum(client, "{}", self.range)).await?;
-        ensure!(series == flame_sum(&tree) as f64, "series {series}, flame graph {}", flame_sum(&tree));
+        let series = retry(|| query_cpu_sum(client, "{}", self.range)).await?;
+        ensure!(
+            series == tree_total(&tree) as f64,
+            "the time series sums to {series}, but the flame graph to {}",
+            tree_total(&tree)
+        );
         Ok(())
     }
 
     #[expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
-    fn compare(&self, tree: &Tree, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
+    fn compare(&self, tree: &CallTree, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
         let sent = lock(&self.sent).clone();
         let seen: Vec<(&str, i64)> =
             tree.iter().filter_map(|(path, sums)| Some((path.strip_prefix("main;")?, sums.1))).collect();
@@ -161,10 +165,10 @@ impl Ledger {
             doubled.len(),
             never_sent.len()
         );
-        ensure!(!acknowledged.is_empty(), "nothing was acknowledged");
-        ensure!(lost.is_empty(), "lost: {lost:?}");
-        ensure!(doubled.is_empty(), "counted more than once: {doubled:?}");
-        ensure!(never_sent.is_empty(), "never sent: {never_sent:?}");
+        ensure!(!acknowledged.is_empty(), "the server did not acknowledge any push");
+        ensure!(lost.is_empty(), "acknowledged profiles are missing from the result: {lost:?}");
+        ensure!(doubled.is_empty(), "profiles are counted more than once: {doubled:?}");
+        ensure!(never_sent.is_empty(), "the result contains profiles that were never sent: {never_sent:?}");
         Ok(())
     }
 }

@@ -18,8 +18,8 @@ pub mod ledger;
 pub mod golden;
 mod waiting;
 
-pub use answers::{Tree, tree_of};
+pub use answers::{CallTree, decode_flame_graph};
 pub use client::{Client, Protocol, RpcError};
 pub use pushes::{cpu_profile, now_ns, push_cpu, push_request};
 pub use server::{Server, ServerOptions};
-pub use waiting::{avoid_midnight, until};
+pub use waiting::{avoid_midnight, wait_until};

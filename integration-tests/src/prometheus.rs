@@ -27,8 +27,8 @@ pub type Samples = BTreeMap<String, Vec<(i64, f64)>>;
 
 impl Prometheus {
     /// Starts a Prometheus without scrape targets. If it is not installed, reports a skip and returns `None`.
-    pub async fn start(who: &str) -> anyhow::Result<Option<Self>> {
-        let Some(program) = tools::program(who, "prometheus", &["--version"]) else { return Ok(None) };
+    pub async fn start(test_name: &str) -> anyhow::Result<Option<Self>> {
+        let Some(program) = tools::program(test_name, "prometheus", &["--version"]) else { return Ok(None) };
         let folder = tempfile::Builder::new().prefix("flamelake-prometheus-").tempdir()?;
         std::fs::write(folder.path().join("prometheus.yml"), "scrape_configs: []\n")?;
         let port = free_port();
@@ -37,7 +37,7 @@ impl Prometheus {
         Ok(Some(prometheus))
     }
 
-    /// Restarts it after [`kill`](Self::kill), with the same folder and port, and waits until it is ready.
+    /// Starts the Prometheus process and waits until it is ready. After [`kill`](Self::kill), it gets the same folder and port again.
     pub async fn launch(&mut self) -> anyhow::Result<()> {
         let log = File::create(self.folder.path().join("log"))?;
         let child = Command::new(&self.program)
@@ -84,14 +84,14 @@ impl Prometheus {
         let answer: Value = client()?.get(url).send().await?.json().await?;
         ensure!(answer["status"] == "success", "{answer}");
         let mut samples = Samples::new();
-        for series in answer["data"]["result"].as_array().context("a list")? {
-            let labels = series["metric"].as_object().context("labels")?;
+        for series in answer["data"]["result"].as_array().context("the Prometheus response has no result list")? {
+            let labels = series["metric"].as_object().context("a series has no labels")?;
             let labels = labels.iter().filter(|(name, _)| *name != "__name__");
             let labels: Vec<String> =
                 labels.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())).collect();
-            let values = series["values"].as_array().context("values")?.iter().map(|pair| {
-                let at_ms = (pair[0].as_f64().context("a time")? * 1000.0).round() as i64;
-                Ok((at_ms, pair[1].as_str().context("a value")?.parse()?))
+            let values = series["values"].as_array().context("a series has no values")?.iter().map(|pair| {
+                let at_ms = (pair[0].as_f64().context("a sample has no time")? * 1000.0).round() as i64;
+                Ok((at_ms, pair[1].as_str().context("a sample has no value")?.parse()?))
             });
             samples.insert(labels.join(","), values.collect::<anyhow::Result<_>>()?);
         }

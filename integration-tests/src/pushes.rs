@@ -10,14 +10,14 @@ use flamelake_testkit::ProfileBuilder;
 use rand::rngs::StdRng;
 use rand::{RngCore as _, SeedableRng as _};
 
-use crate::client::Answer;
+use crate::client::RpcResult;
 use crate::{Client, Protocol};
 
 const PUSH: &str = "push.v1.PusherService/Push";
 
 /// The current time in Unix nanoseconds.
 pub fn now_ns() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock stands after 1970");
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the system time is after 1970");
     i64::try_from(since.as_nanos()).expect("before the year 2262")
 }
 
@@ -26,7 +26,8 @@ pub fn cpu_profile(folded: &str, time_ns: i64) -> Vec<u8> {
     ProfileBuilder::cpu().folded(folded).time_ns(time_ns).gzip()
 }
 
-/// Returns folded stacks of value 1 whose names cannot be compressed. Each takes about 120 bytes in a block.
+/// Returns `count` folded stacks with the value 1 and random function names, which cannot be compressed. Each stack takes about 120 bytes
+/// in a block.
 pub fn random_stacks(seed: u64, count: u64) -> String {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut bytes = vec![0; 120 * count as usize];
@@ -43,7 +44,7 @@ pub fn push_request(labels: &[(&str, &str)], profiles: Vec<(Vec<u8>, &str)>) -> 
 }
 
 /// Sends a push over Connect with binary protobuf.
-pub async fn push(client: &Client, request: &PushRequest) -> Answer<()> {
+pub async fn push(client: &Client, request: &PushRequest) -> RpcResult<()> {
     let answer: Result<PushResponse, _> = client.call(Protocol::ConnectProto, PUSH, request).await?;
     Ok(answer.map(drop))
 }

@@ -34,13 +34,13 @@ impl ServerOptions {
         self
     }
 
-    /// Adds a flag that any other flag for the same key overrides.
+    /// Adds a flag with the lowest precedence, so that any other flag for the same key overrides it.
     pub fn default_flag(mut self, flag: &str) -> Self {
         self.flags.insert(0, format!("--{flag}"));
         self
     }
 
-    /// Calls [`flag`](Self::flag) for each item.
+    /// Adds several flags, each written without the leading dashes.
     pub fn flags<'a>(self, flags: impl IntoIterator<Item = &'a str>) -> Self {
         flags.into_iter().fold(self, Self::flag)
     }
@@ -57,8 +57,8 @@ impl ServerOptions {
         self
     }
 
-    /// Raises the ingestion rate limits so far that tests do not reach them.
-    pub fn fast_pushes(self) -> Self {
+    /// Raises the ingestion rate limits high enough that tests do not reach them.
+    pub fn high_rate_limits(self) -> Self {
         self.flags(["distributor.ingestion-rate-limit-mb=1000", "distributor.ingestion-burst-size-mb=2000"])
     }
 
@@ -73,15 +73,16 @@ impl ServerOptions {
         self.flag("auth.multitenancy-enabled=true")
     }
 
-    /// Turns on multi-tenancy and lifts the limits on age and rate, as the README of the golden data requires.
-    pub fn golden(self) -> Self {
-        self.multitenant().fast_pushes().flags([
+    /// Turns on multi-tenancy and lifts the limits on age and rate, which is required to replay the recorded scenarios in
+    /// `../shared/golden`.
+    pub fn for_golden_scenarios(self) -> Self {
+        self.multitenant().high_rate_limits().flags([
             "validation.reject-older-than=0",
             "validation.reject-newer-than=0",
             "querier.max-query-lookback=0",
             "querier.max-query-length=0",
             "retention-period=0",
-            // The recorded server had this limit, and one push exceeds it.
+            // The server from which the scenarios were recorded had this limit, and one recorded push is expected to exceed it.
             "validation.max-profile-stacktrace-samples=16000",
         ])
     }
@@ -132,7 +133,7 @@ impl Server {
         what: impl FnOnce(&Path) -> anyhow::Result<Vec<&'a str>>,
     ) -> anyhow::Result<Option<Self>> {
         let mut server = Self::prepare(options)?;
-        std::fs::create_dir(server.data())?;
+        std::fs::create_dir(server.data_folder())?;
         let mounted = what(server.folder.path()).and_then(|what| {
             let arguments = [what, vec!["data"]].concat();
             run("mount", &arguments, server.folder.path())
@@ -152,7 +153,7 @@ impl Server {
 
     /// Reserves a folder and ports for a server, without starting it.
     pub fn prepare(options: ServerOptions) -> anyhow::Result<Self> {
-        let folder = tempfile::Builder::new().prefix("flamelake-it-").tempdir().context("make a folder")?;
+        let folder = tempfile::Builder::new().prefix("flamelake-it-").tempdir().context("create a temporary folder")?;
         let port = free_port();
         let internal_port = free_port();
         let more_flags = Vec::new();
@@ -165,19 +166,19 @@ impl Server {
     /// Starts the process and returns how long it took to become ready. After [`kill`](Self::kill) or [`stop`](Self::stop), it gets the
     /// same folder and ports again.
     pub async fn launch(&mut self) -> anyhow::Result<Duration> {
-        self.begin()?;
-        self.until_ready().await
+        self.launch_without_waiting()?;
+        self.wait_until_ready().await
     }
 
     /// Starts the process without waiting until it is ready.
-    pub fn begin(&mut self) -> anyhow::Result<()> {
-        ensure!(self.child.is_none(), "the server runs already");
+    pub fn launch_without_waiting(&mut self) -> anyhow::Result<()> {
+        ensure!(self.child.is_none(), "the server is already running");
         self.child = Some(self.spawn(self.port, self.internal_port)?);
         Ok(())
     }
 
     /// Waits until the server is ready, and returns how long that took.
-    pub async fn until_ready(&mut self) -> anyhow::Result<Duration> {
+    pub async fn wait_until_ready(&mut self) -> anyhow::Result<Duration> {
         let begun = Instant::now();
         let client = self.client();
         loop {
@@ -190,7 +191,7 @@ impl Server {
             }
             if begun.elapsed() >= READY_WITHIN {
                 let waits_for = client.get_text("/ready").await.unwrap_or_else(|error| error.to_string());
-                bail!("not ready in {READY_WITHIN:?}: {waits_for}\n{}", self.log_tail());
+                bail!("the server was not ready within {READY_WITHIN:?}: {waits_for}\n{}", self.log_tail());
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -207,8 +208,8 @@ impl Server {
     }
 
     /// Starts the process and waits until it exits by itself, whether or not it became ready first.
-    pub async fn launch_until_death(&mut self, within: Duration) -> anyhow::Result<ExitStatus> {
-        ensure!(self.child.is_none(), "the server runs already");
+    pub async fn launch_and_wait_for_exit(&mut self, within: Duration) -> anyhow::Result<ExitStatus> {
+        ensure!(self.child.is_none(), "the server is already running");
         self.child = Some(self.spawn(self.port, self.internal_port)?);
         let begun = Instant::now();
         loop {
@@ -216,13 +217,13 @@ impl Server {
                 self.child = None;
                 return Ok(status);
             }
-            ensure!(begun.elapsed() < within, "still alive after {within:?}:\n{}", self.log_tail());
+            ensure!(begun.elapsed() < within, "the server did not exit within {within:?}:\n{}", self.log_tail());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
     /// Starts a second process on the same folder, with different ports. The caller must wait for it to exit.
-    pub fn spawn_rival(&mut self) -> anyhow::Result<Child> {
+    pub fn spawn_second_process(&mut self) -> anyhow::Result<Child> {
         let port = free_port();
         let internal_port = free_port();
         self.spawn(port, internal_port)
@@ -231,7 +232,7 @@ impl Server {
     fn spawn(&mut self, port: u16, internal_port: u16) -> anyhow::Result<Child> {
         self.starts += 1;
         let log = File::create(self.folder.path().join(format!("server-{:03}.log", self.starts)))?;
-        let binary = binary()?;
+        let binary = binary_path()?;
         let mut command = match self.options.open_files_max {
             None => Command::new(&binary),
             Some(max) => {
@@ -255,7 +256,7 @@ impl Server {
 
     /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> anyhow::Result<()> {
-        let mut child = self.child.take().context("the server does not run")?;
+        let mut child = self.child.take().context("the server is not running")?;
         child.kill()?;
         child.wait()?;
         Ok(())
@@ -279,7 +280,7 @@ impl Server {
 
     /// Sends SIGTERM and waits for the process to exit.
     pub async fn stop(&mut self) -> anyhow::Result<ExitStatus> {
-        let mut child = self.child.take().context("the server does not run")?;
+        let mut child = self.child.take().context("the server is not running")?;
         let sent = Command::new("kill").args(["-TERM", &child.id().to_string()]).status()?;
         ensure!(sent.success(), "kill -TERM failed");
         let begun = Instant::now();
@@ -289,7 +290,7 @@ impl Server {
             }
             if begun.elapsed() > STOPPED_WITHIN {
                 child.kill()?;
-                bail!("no stop within {STOPPED_WITHIN:?} of SIGTERM:\n{}", self.log_tail());
+                bail!("the server did not exit within {STOPPED_WITHIN:?} of SIGTERM:\n{}", self.log_tail());
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -298,17 +299,17 @@ impl Server {
     /// Stops the server with SIGTERM, checks that it exited cleanly, and starts it again.
     pub async fn restart(&mut self) -> anyhow::Result<()> {
         let status = self.stop().await?;
-        ensure!(status.success(), "SIGTERM ended with {status}:\n{}", self.log_tail());
+        ensure!(status.success(), "after SIGTERM, the server exited with {status}:\n{}", self.log_tail());
         self.launch().await.map(drop)
     }
 
     /// Kills the server with SIGKILL and starts it again. Returns how long it took to become ready.
-    pub async fn crash(&mut self) -> anyhow::Result<Duration> {
+    pub async fn kill_and_restart(&mut self) -> anyhow::Result<Duration> {
         self.kill()?;
         self.launch().await
     }
 
-    /// Makes the ingester write all its heads as blocks and commit them.
+    /// Makes the ingester write all profiles that it holds in memory as blocks, and commit those blocks.
     pub async fn flush(&self) -> anyhow::Result<()> {
         let status = self.client().post_status("/ingester/flush").await?;
         ensure!((200..300).contains(&status), "POST /ingester/flush: {status}\n{}", self.log_tail());
@@ -330,7 +331,9 @@ impl Server {
     pub fn client(&self) -> Client {
         match &self.options.authorities {
             None => Client::new(&self.url()),
-            Some(file) => Client::trusting(&self.url(), file).expect("the authorities of a test are readable"),
+            Some(file) => {
+                Client::with_ca_certificates(&self.url(), file).expect("the test's CA certificate file is readable")
+            }
         }
     }
 
@@ -346,13 +349,13 @@ impl Server {
     }
 
     /// The server's default data folder: `data` in its working directory.
-    pub fn data(&self) -> PathBuf {
+    pub fn data_folder(&self) -> PathBuf {
         self.folder.path().join("data")
     }
 
     /// The process id. Fails if the server is not running.
     pub fn pid(&self) -> anyhow::Result<u32> {
-        Ok(self.child.as_ref().context("the server does not run")?.id())
+        Ok(self.child.as_ref().context("the server is not running")?.id())
     }
 
     /// The number of files and sockets that the process has open.
@@ -370,7 +373,8 @@ impl Server {
         self.status_bytes("VmHWM:")
     }
 
-    /// How often the process has touched a page of fresh memory. This measures work, and does not depend on the machine's load.
+    /// The number of minor page faults of the process, which counts the pages of newly allocated memory that it has touched. Unlike elapsed
+    /// time, this measure of work does not depend on the machine's load.
     pub fn page_faults(&self) -> anyhow::Result<u64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()?))?;
         let minor_faults = stat.rsplit(')').next().and_then(|fields| fields.split_whitespace().nth(7));
@@ -405,7 +409,7 @@ impl Server {
     }
 
     fn child_mut(&mut self) -> anyhow::Result<&mut Child> {
-        self.child.as_mut().context("the server does not run")
+        self.child.as_mut().context("the server is not running")
     }
 }
 
@@ -417,7 +421,7 @@ impl Drop for Server {
             let _ = child.wait();
         }
         if self.is_mounted {
-            let _ = Command::new("umount").arg("-l").arg(self.data()).status();
+            let _ = Command::new("umount").arg("-l").arg(self.data_folder()).status();
         }
         if std::thread::panicking() {
             eprintln!("the end of the server's log:\n{}", self.log_tail());
@@ -443,13 +447,17 @@ fn base_flags(port: u16, internal_port: u16) -> Vec<String> {
 }
 
 /// The path of the `flamelake` binary under test.
-pub fn binary() -> anyhow::Result<PathBuf> {
+pub fn binary_path() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("FLAMELAKE_BIN") {
         return Ok(PathBuf::from(path));
     }
     // The test binary is `<target>/release/deps/<name>`.
     let test = std::env::current_exe()?;
-    let path = test.parent().and_then(Path::parent).context("a test lies in deps/")?.join("flamelake");
-    ensure!(path.is_file(), "{} is not there: build it (make test does) or set FLAMELAKE_BIN", path.display());
+    let path = test
+        .parent()
+        .and_then(Path::parent)
+        .context("the test binary is not in <target>/release/deps")?
+        .join("flamelake");
+    ensure!(path.is_file(), "{} does not exist: build it with `make test`, or set FLAMELAKE_BIN", path.display());
     Ok(path)
 }

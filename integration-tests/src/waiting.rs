@@ -4,20 +4,21 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-/// This is generous, because a busy machine is slow. Only a failing test waits this long.
+/// How long to wait for a condition. The timeout is generous because a busy machine is slow, and only a failing test waits this long.
 const WITHIN: Duration = Duration::from_secs(120);
 
-/// Repeats a check until it holds. `what` names it in the error.
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+/// Polls `holds` until it returns true, and fails after two minutes. `what` describes the condition in the error message.
+pub async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
     let begun = Instant::now();
     while !holds().await? {
-        ensure!(begun.elapsed() < WITHIN, "not within {WITHIN:?}: {what}");
+        ensure!(begun.elapsed() < WITHIN, "timed out after {WITHIN:?} while waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(())
 }
 
-/// Waits for the next day in UTC if this one ends within three minutes. A test that reads today's or this month's usage calls it first.
+/// Sleeps until midnight UTC if that is less than three minutes away. Tests that read today's or this month's usage call this first, so
+/// that the date does not change while they run.
 pub fn avoid_midnight() {
     const DAY_NS: i64 = 86_400_000_000_000;
     let left = Duration::from_nanos((DAY_NS - crate::now_ns() % DAY_NS).unsigned_abs());

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 /// The state of the network between the two ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
+pub enum LinkState {
     /// Bytes are delivered.
     Up,
     /// Existing and new connections are closed.
@@ -26,13 +26,13 @@ pub enum Link {
 /// The link states of one proxy.
 #[derive(Clone, Debug)]
 struct Links {
-    all: Link,
+    all: LinkState,
     /// Overrides of `all` for single clients, by process id.
-    by_pid: BTreeMap<u32, Link>,
+    by_pid: BTreeMap<u32, LinkState>,
 }
 
 impl Links {
-    fn for_client(&self, client: &Client) -> Link {
+    fn for_client(&self, client: &Client) -> LinkState {
         // Identifying the client requires a scan of all processes, so avoid it unless there are overrides.
         if self.by_pid.is_empty() {
             return self.all;
@@ -41,9 +41,9 @@ impl Links {
     }
 }
 
-/// The proxy. Dropping it closes the listener and all connections.
+/// A TCP proxy whose connections a test can cut or stall. Dropping it closes the listener and all connections.
 #[derive(Debug)]
-pub struct Wire {
+pub struct TcpProxy {
     address: SocketAddr,
     links: watch::Sender<Links>,
     task: JoinHandle<()>,
@@ -65,7 +65,7 @@ impl Client {
     }
 }
 
-/// How often to search the socket table for a connection.
+/// The maximum number of times that `/proc/net/tcp` is searched for a connection.
 const TRIES: usize = 5;
 
 /// Watches the link state that applies to one connection.
@@ -77,23 +77,23 @@ struct LinkWatcher {
 
 impl LinkWatcher {
     /// Waits until the link state satisfies `holds`, and returns it. Returns `None` if the proxy was dropped.
-    async fn wait_for(&mut self, holds: impl Fn(Link) -> bool) -> Option<Link> {
+    async fn wait_for(&mut self, holds: impl Fn(LinkState) -> bool) -> Option<LinkState> {
         let client = &self.client;
         self.links.wait_for(|links| holds(links.for_client(client))).await.map(|links| links.for_client(client)).ok()
     }
 }
 
-impl Wire {
-    /// Starts a proxy from a free port to `upstream`, which is given as `host:port`. The link starts as [`Link::Up`].
-    pub async fn to(upstream: &str) -> anyhow::Result<Self> {
-        Self::on("127.0.0.1:0", upstream).await
+impl TcpProxy {
+    /// Starts a proxy from a free port to `upstream`, which is given as `host:port`. The link starts as [`LinkState::Up`].
+    pub async fn start(upstream: &str) -> anyhow::Result<Self> {
+        Self::start_at("127.0.0.1:0", upstream).await
     }
 
-    /// Like [`to`](Self::to), but listens on `address`.
-    pub async fn on(address: &str, upstream: &str) -> anyhow::Result<Self> {
+    /// Starts a proxy that listens on `address` and forwards to `upstream`. Both are given as `host:port`.
+    pub async fn start_at(address: &str, upstream: &str) -> anyhow::Result<Self> {
         let listener = TcpListener::bind(address).await.with_context(|| format!("bind {address}"))?;
         let address = listener.local_addr()?;
-        let up = Links { all: Link::Up, by_pid: BTreeMap::new() };
+        let up = Links { all: LinkState::Up, by_pid: BTreeMap::new() };
         let links = watch::Sender::new(up);
         let upstream = upstream.to_owned();
         let task_links = links.clone();
@@ -118,12 +118,12 @@ impl Wire {
     }
 
     /// Sets the link state for all clients, and clears the overrides for single processes.
-    pub fn set(&self, link: Link) {
+    pub fn set_link(&self, link: LinkState) {
         self.links.send_replace(Links { all: link, by_pid: BTreeMap::new() });
     }
 
     /// Sets the link state only for the client with this process id.
-    pub fn set_for(&self, client: u32, link: Link) {
+    pub fn set_link_for_process(&self, client: u32, link: LinkState) {
         self.links.send_modify(|links| {
             if link == links.all {
                 links.by_pid.remove(&client);
@@ -134,20 +134,21 @@ impl Wire {
     }
 }
 
-impl Drop for Wire {
+impl Drop for TcpProxy {
     fn drop(&mut self) {
         self.task.abort();
-        self.set(Link::Cut);
+        self.set_link(LinkState::Cut);
     }
 }
 
 async fn connect(near: TcpStream, upstream: String, mut watcher: LinkWatcher) {
     // While packets are dropped, the client must not learn whether the upstream is reachable, so wait before connecting.
-    if watcher.wait_for(|link| link != Link::Silent).await != Some(Link::Up) {
+    if watcher.wait_for(|link| link != LinkState::Silent).await != Some(LinkState::Up) {
         return;
     }
     let Ok(far) = TcpStream::connect(&upstream).await else { return };
-    let _ = (near.set_nodelay(true), far.set_nodelay(true));
+    let _ = near.set_nodelay(true);
+    let _ = far.set_nodelay(true);
     let (near_in, near_out) = near.into_split();
     let (far_in, far_out) = far.into_split();
     tokio::join!(copy(near_in, far_out, watcher.clone()), copy(far_in, near_out, watcher));
@@ -158,12 +159,12 @@ async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut watcher: Link
     loop {
         let read = tokio::select! {
             biased;
-            _ = watcher.wait_for(|link| link == Link::Cut) => return,
+            _ = watcher.wait_for(|link| link == LinkState::Cut) => return,
             read = from.read(&mut buffer) => read,
         };
         let Ok(count @ 1..) = read else { return };
-        let link = watcher.wait_for(|link| link != Link::Silent).await;
-        if link != Some(Link::Up) || to.write_all(&buffer[..count]).await.is_err() {
+        let link = watcher.wait_for(|link| link != LinkState::Silent).await;
+        if link != Some(LinkState::Up) || to.write_all(&buffer[..count]).await.is_err() {
             return;
         }
     }
@@ -206,17 +207,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_link_that_is_cut_closes_and_a_silent_one_holds() -> anyhow::Result<()> {
-        let wire = Wire::to(&echo().await?).await?;
+        let wire = TcpProxy::start(&echo().await?).await?;
         let mut stream = TcpStream::connect(wire.endpoint()).await?;
         stream.write_all(b"a").await?;
         assert_eq!(stream.read_u8().await?, b'a');
-        wire.set(Link::Silent);
+        wire.set_link(LinkState::Silent);
         stream.write_all(b"b").await?;
         let mut byte = [0];
         assert!(stream.try_read(&mut byte).is_err(), "nothing arrives");
-        wire.set(Link::Up);
+        wire.set_link(LinkState::Up);
         assert_eq!(stream.read_u8().await?, b'b');
-        wire.set(Link::Cut);
+        wire.set_link(LinkState::Cut);
         assert_eq!(stream.read(&mut byte).await?, 0);
         let mut refused = TcpStream::connect(wire.endpoint()).await?;
         assert!(matches!(refused.read(&mut byte).await, Ok(0) | Err(_)));
@@ -225,17 +226,17 @@ mod tests {
 
     #[tokio::test]
     async fn one_client_can_be_cut_off() -> anyhow::Result<()> {
-        let wire = Wire::to(&echo().await?).await?;
+        let wire = TcpProxy::start(&echo().await?).await?;
         let mut stream = TcpStream::connect(wire.endpoint()).await?;
         let send = async |stream: &mut TcpStream| {
             stream.write_all(b"a").await?;
             stream.read_u8().await
         };
-        wire.set_for(1, Link::Cut);
+        wire.set_link_for_process(1, LinkState::Cut);
         assert_eq!(send(&mut stream).await?, b'a', "somebody else was meant");
-        wire.set_for(std::process::id(), Link::Cut);
+        wire.set_link_for_process(std::process::id(), LinkState::Cut);
         assert!(send(&mut stream).await.is_err());
-        wire.set_for(std::process::id(), Link::Up);
+        wire.set_link_for_process(std::process::id(), LinkState::Up);
         let mut again = TcpStream::connect(wire.endpoint()).await?;
         assert_eq!(send(&mut again).await?, b'a');
         Ok(())

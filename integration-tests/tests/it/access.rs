@@ -10,7 +10,7 @@ use flamelake_testkit::free_port;
 use reqwest::{Method, StatusCode};
 
 /// Each route with the right that it requires. Routes that would stop or remove something are called with GET, so that an authorised caller
-/// is only told that the method is wrong.
+/// only gets an error about the HTTP method.
 const ROUTES: &[(&str, &str)] = &[
     ("GET /ready", "open"),
     ("GET /healthz", "open"),
@@ -64,7 +64,7 @@ const OPERATOR_RIGHTS: [&str; 2] = ["delete", "admin"];
 
 /// Generates a token. Returns it and its line for the tokens file.
 fn generate_token(right: &str) -> anyhow::Result<(String, String)> {
-    let output = Command::new(server::binary()?)
+    let output = Command::new(server::binary_path()?)
         .args(["token", "--for", "anonymous", "--right", right, "--name", "the tester"])
         .output()?;
     let text = String::from_utf8(output.stdout)?;
@@ -134,8 +134,8 @@ async fn without_tokens_operators_are_on_this_machine() -> anyhow::Result<()> {
         let here = status_of(&server.url(), route, &[]).await?;
         ensure!(is_authorised(here), "{route} from here: {here}");
         let needs_operator = OPERATOR_RIGHTS.contains(right);
-        // These requests come from loopback but must not count as local. A proxy forwards requests of others, and a foreign `Host`
-        // indicates DNS rebinding.
+        // These requests come from loopback but must not count as local. The first two headers show that a proxy has forwarded the request,
+        // and a foreign `Host` indicates DNS rebinding.
         for header in [("x-forwarded-for", "192.0.2.7"), ("forwarded", "for=192.0.2.7"), ("host", "profiles.example")] {
             let there = status_of(&server.url(), route, &[header]).await?;
             ensure!(is_authorised(there) != needs_operator, "{route} with {header:?}: {there}");
@@ -199,7 +199,7 @@ fn a_cluster_with_tokens_wants_certificates_of_its_members() -> anyhow::Result<(
     let file = folder.path().join("tokens");
     std::fs::write(&file, generate_token("query")?.1)?;
     let check = |flags: &[&str]| -> anyhow::Result<(bool, String)> {
-        let mut command = Command::new(server::binary()?);
+        let mut command = Command::new(server::binary_path()?);
         command.arg("--config.check").arg(format!("--auth.tokens-file={}", file.display())).args(flags);
         let output = command.output()?;
         Ok((output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned()))
@@ -218,7 +218,7 @@ async fn a_process_alone_has_no_internal_port() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     // Binding succeeds only if nothing listens on the internal port.
     drop(TcpListener::bind(server.internal_endpoint())?);
-    let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(server.data())?.permissions());
+    let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(server.data_folder())?.permissions());
     ensure!(mode & 0o777 == 0o700, "{mode:o}");
     Ok(())
 }

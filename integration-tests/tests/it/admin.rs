@@ -3,14 +3,15 @@
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, server};
 
+/// Runs `flamelake admin WORDS` on the server's data folder. Returns whether the command succeeded, and its output.
 pub(crate) fn admin(server: &Server, words: &str) -> anyhow::Result<(bool, String)> {
-    let output = Command::new(server::binary()?)
+    let output = Command::new(server::binary_path()?)
         .arg("admin")
         .args(words.split(' '))
-        .arg(format!("--storage.filesystem.dir={}", server.data().display()))
+        .arg(format!("--storage.filesystem.dir={}", server.data_folder().display()))
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     Ok((output.status.success(), text))
@@ -44,18 +45,18 @@ async fn a_lost_catalog_is_rebuilt_and_damage_is_found() -> anyhow::Result<()> {
     ensure!(ok && of_log.len() == 1 && of_log[0].contains(" anonymous "), "{text}");
     let (ok, text) = admin(&server, "log inspect nobody")?;
     ensure!(!ok && text.contains("has no log"), "{text}");
-    std::fs::remove_dir_all(server.data().join("tenants/anonymous/catalog"))?;
+    std::fs::remove_dir_all(server.data_folder().join("tenants/anonymous/catalog"))?;
     let (ok, text) = admin(&server, "catalog rebuild anonymous")?;
     ensure!(ok && text.contains("3 blocks made live"), "{text}");
     let (ok, text) = admin(&server, "catalog rebuild anonymous")?;
     ensure!(ok && text.contains("0 blocks made live"), "{text}");
     server.launch().await?;
-    ensure!(flame_sum(&flame(&server.client(), "{}", Range::around_now()).await?) == 4);
+    ensure!(tree_total(&query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?) == 4);
 
     let block = listed.lines().nth(1).and_then(|line| line.split(' ').next()).context("a block")?.to_owned();
     let (ok, text) = admin(&server, &format!("blocks inspect anonymous {block}"))?;
     ensure!(ok && text.contains("\"log_ranges\""), "{text}");
-    let file = server.data().join(format!("tenants/anonymous/blocks/{block}/samples.parquet"));
+    let file = server.data_folder().join(format!("tenants/anonymous/blocks/{block}/samples.parquet"));
     let mut bytes = std::fs::read(&file)?;
     bytes[5] ^= 1;
     std::fs::write(&file, bytes)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_api::querier::v1;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::tools::has_real_clock;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ async fn start_server(tenants: &[&str]) -> anyhow::Result<Server> {
     Ok(server)
 }
 
-fn query(format: &str, range: Range) -> Value {
+fn query(format: &str, range: TimeRange) -> Value {
     json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "format": format})
 }
 
@@ -69,7 +69,7 @@ async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
     let mut server = start_server(&["a", "b"]).await?;
     let a = server.tenant("a");
     let b = server.tenant("b");
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let mut kept = Vec::new();
     for format in FORMATS {
         let query = query(format, range);
@@ -113,7 +113,7 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
     }
     let mut server = start_server(&["a"]).await?;
     let a = server.tenant("a");
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let mut wrong = query(FORMATS[1], range);
     wrong["labelSelector"] = json!("{x=");
     let id = submit(&a, &wrong).await?;
@@ -128,7 +128,7 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
     // Simulate the file that a querier leaves behind if it was killed long ago.
     server.kill()?;
     let left = "01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M";
-    let folder = server.data().join("async-queries").join("a");
+    let folder = server.data_folder().join("async-queries").join("a");
     std::fs::write(folder.join(format!("{left}.run")), r#"{"format":1,"beat_at_ms":1695359600000}"#)?;
     server.launch().await?;
     let error = result(&server.tenant("a"), left).await.unwrap_err().to_string();
@@ -139,7 +139,7 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
 #[tokio::test]
 async fn they_are_off_unless_they_are_on() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let query = query(FORMATS[1], Range::around_now());
+    let query = query(FORMATS[1], TimeRange::around_now());
     let (status, body) = server.client().json(METHOD, &with_async(query, "")).await?;
     ensure!(status == 501 && body["code"] == "unimplemented", "{status} {body}");
     Ok(())

@@ -11,8 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 use flamelake_api::METHODS;
 use flamelake_api::push::v1::PushResponse;
 use flamelake_api::querier::v1::{ProfileTypesRequest, ProfileTypesResponse};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
-use flamelake_integration_tests::client::Answer;
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
+use flamelake_integration_tests::client::RpcResult;
 use flamelake_integration_tests::{
     Client, Protocol, Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, server,
 };
@@ -23,8 +23,9 @@ const ADMIN: [&str; 4] = ["/config", "/ring", "/api/v1/status/config", "/no/such
 
 /// Generates a token with `flamelake token`, appends its line to the tokens file, and returns the token.
 pub(super) fn generate_token(file: &Path, tenants: &str, rights: &str) -> anyhow::Result<String> {
-    let output =
-        Command::new(server::binary()?).args(["token", "--for", tenants, "--right", rights, "--name", "x"]).output()?;
+    let output = Command::new(server::binary_path()?)
+        .args(["token", "--for", tenants, "--right", rights, "--name", "x"])
+        .output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout)?;
     let (token, line) = text.trim_end().split_once('\n').context("a token and a line")?;
@@ -46,10 +47,10 @@ fn basic(server: &Server, token: &str) -> Client {
 async fn push_and_query(client: &Client, protocol: Protocol) -> anyhow::Result<[String; 2]> {
     let labels = [("__name__", "process_cpu"), ("service_name", "auth")];
     let request = push_request(&labels, vec![(cpu_profile("main;a 1", now_ns()), "")]);
-    let pushed: Answer<PushResponse> = client.call(protocol, "push.v1.PusherService/Push", &request).await;
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let pushed: RpcResult<PushResponse> = client.call(protocol, "push.v1.PusherService/Push", &request).await;
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let request = ProfileTypesRequest { start, end };
-    let asked: Answer<ProfileTypesResponse> =
+    let asked: RpcResult<ProfileTypesResponse> =
         client.call(protocol, "querier.v1.QuerierService/ProfileTypes", &request).await;
     let pushed = pushed?.map_or_else(|error| error.code, |_| "ok".to_owned());
     Ok([pushed, asked?.map_or_else(|error| error.code, |_| "ok".to_owned())])
@@ -149,7 +150,8 @@ async fn a_token_is_its_tenant() -> anyhow::Result<()> {
     push_cpu(&a, "s", "main;alpha 1", now_ns()).await?;
     push_cpu(&b, "s", "main;bravo 2", now_ns()).await?;
     push_cpu(&b.clone().with_tenant("team-b"), "s", "main;bravo 4", now_ns()).await?;
-    let sum = async |client: Client| anyhow::Ok(flame_sum(&flame(&client, "{}", Range::around_now()).await?));
+    let sum =
+        async |client: Client| anyhow::Ok(tree_total(&query_cpu_tree(&client, "{}", TimeRange::around_now()).await?));
     ensure!(sum(a.clone()).await? == 1 && sum(b.clone()).await? == 6);
     ensure!(sum(a.clone().with_tenant("team-a")).await? == 1);
     ensure!(sum(both.clone().with_tenant("team-b|team-a")).await? == 7);
@@ -209,7 +211,7 @@ async fn files_of_tokens_may_have_any_line_end() -> anyhow::Result<()> {
     for text in [format!("{}\n  \n", tokens[0]), format!("\r\n {} \r\t\r", tokens[1])] {
         std::fs::write(&own, &text)?;
         let arguments = ["query", "labels", "--url", &server.url(), "--token-file"];
-        let output = Command::new(server::binary()?).args(arguments).arg(&own).output()?;
+        let output = Command::new(server::binary_path()?).args(arguments).arg(&own).output()?;
         ensure!(output.status.success(), "{text:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
     Ok(())
@@ -224,7 +226,7 @@ async fn the_commands_send_their_token() -> anyhow::Result<()> {
     let profile = folder.path().join("cpu.pb.gz");
     std::fs::write(&profile, cpu_profile("main;work 5", now_ns()))?;
     let run = |token: Option<&str>, words: &[&str]| -> anyhow::Result<(bool, String)> {
-        let mut command = Command::new(server::binary()?);
+        let mut command = Command::new(server::binary_path()?);
         command.args(words).args(["--url", &server.url()]).env_remove("FLAMELAKE_TOKEN");
         if let Some(token) = token {
             command.env("FLAMELAKE_TOKEN", token);

@@ -1,14 +1,14 @@
-//! Promise P5: no input harms the server. Each invalid input gets the right error code and message, is counted, and does not affect valid
-//! profiles in the same request.
+//! Tests promise P5 of `ARCHITECTURE.md`: no input harms the server. Each invalid input gets the right error code and message, is counted,
+//! and does not affect valid profiles in the same request.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{RpcError, Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::ProfileBuilder;
 use flamelake_testkit::profile::gzip;
 
-/// A description, extra labels, the profile, and the `reason` under which it must be counted as discarded.
+/// A test case: its description, extra labels, the profile, and the `reason` under which the profile must be counted as discarded.
 type Case<'a> = (&'a str, Vec<(&'a str, &'a str)>, Vec<u8>, &'a str);
 
 const LABELS: [(&str, &str); 2] = [("__name__", "process_cpu"), ("service_name", "bad")];
@@ -54,7 +54,7 @@ async fn bad_profiles_are_the_callers_fault() -> anyhow::Result<()> {
     }
     let error = refused(&server, &[("service_name", "s")], good.clone()).await?;
     ensure!(error.code == "invalid_argument", "no __name__: {error}");
-    ensure!(flame(&server.client(), "{}", Range::around_now()).await?.is_empty(), "something was stored");
+    ensure!(query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?.is_empty(), "something was stored");
     push(&server.client(), &push_request(&LABELS, vec![(good, "")])).await??;
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
@@ -69,7 +69,7 @@ async fn good_profiles_beside_bad_ones_are_stored() -> anyhow::Result<()> {
         push_request(&LABELS, vec![good("main;a 1"), (b"\xff".to_vec(), "x"), good("main;b 2"), (vec![0xff], "y")]);
     let error = push(&server.client(), &request).await?.err().context("the push was taken")?;
     ensure!(error.code == "invalid_argument" && error.message.starts_with("2 errors: series "), "{error}");
-    let tree = flame(&server.client(), "{}", Range::around_now()).await?;
+    let tree = query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?;
     ensure!(tree["main"].0 == 3, "{tree:?}");
     Ok(())
 }
@@ -78,7 +78,7 @@ async fn good_profiles_beside_bad_ones_are_stored() -> anyhow::Result<()> {
 async fn the_rate_limit_refuses_and_lets_the_next_pass() -> anyhow::Result<()> {
     // The rate is low enough that the second push exceeds it even on a busy machine.
     let server = Server::start(ServerOptions::new().flag("distributor.ingestion-rate-limit-mb=0.1")).await?;
-    // This is larger than the burst of 2 MiB and smaller than the size limit of 4 MiB. It passes once, but not twice in a row.
+    // This profile is larger than the burst of 2 MiB and smaller than the size limit of 4 MiB. It is accepted once, but not twice in a row.
     let folded: String = (0..2500).map(|i| format!("main;{i:01000} 1\n")).collect();
     push(&server.client(), &push_request(&LABELS, vec![(cpu_profile(&folded, now_ns()), "")])).await??;
     let error = refused(&server, &LABELS, cpu_profile(&folded, now_ns())).await?;

@@ -1,13 +1,13 @@
-//! Promise P6: with an object store that is slow, fails and loses responses, no profile is lost or counted twice, and flushes eventually
-//! succeed.
+//! Tests promise P6 of `ARCHITECTURE.md`: with an object store that is slow, fails and loses responses, no profile is lost or counted
+//! twice, and flushes eventually succeed.
 #![expect(clippy::disallowed_methods, reason = "a test outside of the server takes real time")]
 #![expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_integration_tests::faults::around;
-use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::faults::random_duration_around;
+use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
@@ -32,17 +32,17 @@ async fn launch(server: &mut Server, faults: &str, rng: &mut StdRng) -> anyhow::
 async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     let mut rng = seeded_rng(who);
     let quick = ["ingester.flush-interval=300ms", "ingester.retain-after-commit=1s", "storage.attempts-max=2"];
-    let options = ServerOptions::new().fast_pushes().flags(quick).flags(flags.iter().copied());
+    let options = ServerOptions::new().high_rate_limits().flags(quick).flags(flags.iter().copied());
     let mut server = Server::start(options).await?;
-    let pushers = Pushers::start(&server, 3);
+    let pushers = BackgroundPushers::start(&server, 3);
     let mut flushes = 0.0;
     let mut failures = 0.0;
     for _ in 0..3 {
         server.kill()?;
         launch(&mut server, faults, &mut rng).await?;
-        let until = Instant::now() + around(&mut rng, LIFE);
+        let until = Instant::now() + random_duration_around(&mut rng, LIFE);
         while Instant::now() < until {
-            tokio::time::sleep(around(&mut rng, Duration::from_millis(200))).await;
+            tokio::time::sleep(random_duration_around(&mut rng, Duration::from_millis(200))).await;
             // Force a flush and ignore its status, since it may fail.
             server.client().post_status("/ingester/flush").await?;
         }
@@ -58,13 +58,13 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     while server.client().post_status("/ingester/flush").await? >= 300 {
         ensure!(begun.elapsed() < FLUSHED_WITHIN, "no flush came through at the end");
     }
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.kill()?;
     server.set_flags(&[]);
     server.launch().await.context("with a good store again")?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.flush().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     let logged_errors = server.logged_errors();
     ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame, flame_sum, series_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Client, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::free_port;
 
@@ -22,10 +22,10 @@ const ROLES: [(&str, &str); 7] = [
 ];
 
 async fn expect_sum(client: &Client, pushed: i64) -> anyhow::Result<()> {
-    let range = Range::around_now();
-    let tree = flame(client, "{}", range).await?;
-    let series = series_sum(client, "{}", range).await?;
-    ensure!(flame_sum(&tree) == pushed && series == pushed as f64, "{pushed} pushed, series {series}: {tree:#?}");
+    let range = TimeRange::around_now();
+    let tree = query_cpu_tree(client, "{}", range).await?;
+    let series = query_cpu_sum(client, "{}", range).await?;
+    ensure!(tree_total(&tree) == pushed && series == pushed as f64, "{pushed} pushed, series {series}: {tree:#?}");
     Ok(())
 }
 
@@ -55,7 +55,7 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
     for (round, name) in names.iter().enumerate() {
         cluster.server(name).restart().await?;
         expect_sum(&query, pushed).await?;
-        cluster.server(name).crash().await?;
+        cluster.server(name).kill_and_restart().await?;
         pushed += push_some(&push, round + 2).await?;
         expect_sum(&query, pushed).await?;
     }
@@ -66,7 +66,7 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
 async fn a_start_without_etcd_says_what_it_waits_for() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare("a_start_without_etcd", ServerOptions::new())? else { return Ok(()) };
     cluster.etcd().kill();
-    cluster.begin("all-0", "all")?;
+    cluster.add_without_waiting("all-0", "all")?;
     let client = cluster.client("all-0");
     let begun = std::time::Instant::now();
     while !client.get_status("/healthz").await.is_ok_and(|status| status == 200) {
@@ -76,7 +76,7 @@ async fn a_start_without_etcd_says_what_it_waits_for() -> anyhow::Result<()> {
     let body = client.get_text("/ready").await?;
     ensure!(body.starts_with("not ready: ") && body.contains("ring (etcd)"), "{body}");
     cluster.etcd().launch();
-    cluster.server("all-0").until_ready().await?;
+    cluster.server("all-0").wait_until_ready().await?;
     push_cpu(&client, "a", "main 1", now_ns()).await?;
     expect_sum(&client, 1).await
 }
@@ -106,13 +106,13 @@ async fn a_lost_ingester_is_recovered_by_another() -> anyhow::Result<()> {
 
 /// Runs `flamelake ring --forget` with more arguments. Returns whether it succeeded, and its output.
 fn forget(url: &str, arguments: &[&str]) -> anyhow::Result<(bool, String)> {
-    let output = Command::new(binary()?).args(["ring", "--url", url, "--forget"]).args(arguments).output()?;
+    let output = Command::new(binary_path()?).args(["ring", "--url", url, "--forget"]).args(arguments).output()?;
     let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
     Ok((output.status.success(), text))
 }
 
-/// A disk is lost together with the log on it. The operator is told what will be lost, and the cluster continues without that ingester only
-/// after the operator accepts the loss.
+/// A disk is lost together with the write-ahead log on it. The command shows the operator what will be lost, and the cluster continues
+/// without that ingester only after the operator accepts the loss.
 #[tokio::test]
 async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare("an_ingester_on_a_lost_disk", ServerOptions::new())? else {
@@ -122,7 +122,7 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
     let log_on_disk = format!("log.url=file://{}/log", disk.path().display());
     for (name, target) in ROLES {
         let flags = if name == "ingester-1" { vec![log_on_disk.as_str()] } else { Vec::new() };
-        cluster.add_with(name, target, &flags).await?;
+        cluster.add_with_flags(name, target, &flags).await?;
     }
     let push = cluster.client("distributor-0");
     let query = cluster.client("querier-0");
@@ -146,9 +146,11 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
-    for part in
-        ["`flamelake ring --forget ingester-1 --accept-loss`", "not yet in blocks are lost", "members.md#a-volume-is-lost"]
-    {
+    for part in [
+        "`flamelake ring --forget ingester-1 --accept-loss`",
+        "not yet in blocks are lost",
+        "members.md#a-volume-is-lost",
+    ] {
         ensure!(refused.contains(part), "{refused}");
     }
     ensure!(expect_sum(&query, pushed).await.is_err(), "its rows are not missed");
@@ -209,13 +211,13 @@ async fn a_log_that_moves_to_a_disk_and_back_is_read_once() -> anyhow::Result<()
     cluster.expect_no_errors()
 }
 
-/// The steps that operators take on the admin port before they scale down (docs/http-api.md#ingesters).
+/// Follows the steps that operators take on the admin port before they remove an ingester (docs/http-api.md#ingesters).
 #[tokio::test]
 async fn an_ingester_is_led_out_by_its_admin_port() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare("an_ingester_is_led_out", ServerOptions::new())? else { return Ok(()) };
     cluster.add("all-0", "all").await?;
     let port = free_port();
-    cluster.add_with("ingester-1", "ingester", &[&format!("server.admin-listen-port={port}")]).await?;
+    cluster.add_with_flags("ingester-1", "ingester", &[&format!("server.admin-listen-port={port}")]).await?;
     let front = cluster.client("all-0");
     let admin = Client::new(&format!("http://127.0.0.1:{port}"));
     ensure!(cluster.client("ingester-1").get_status("/ring").await? == 404, "the admin port is split off");

@@ -3,7 +3,7 @@
 
 use flamelake_integration_tests::ServerOptions;
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::golden::Golden;
+use flamelake_integration_tests::golden::GoldenScenarios;
 
 const PROCESSES: [(&str, &str); 11] = [
     ("ingester-0", "ingester"),
@@ -23,9 +23,9 @@ const INGESTERS: [&str; 3] = ["ingester-0", "ingester-1", "ingester-2"];
 #[tokio::test]
 async fn a_cluster_answers_as_recorded() -> anyhow::Result<()> {
     let who = "a_cluster_answers_as_recorded";
-    let Some(golden) = Golden::find(who)? else { return Ok(()) };
-    let options = ServerOptions::new().golden().flag("compactor.compaction-interval=300ms");
-    let Some(mut cluster) = Cluster::prepare_with(who, options, 3)? else { return Ok(()) };
+    let Some(golden) = GoldenScenarios::find(who)? else { return Ok(()) };
+    let options = ServerOptions::new().for_golden_scenarios().flag("compactor.compaction-interval=300ms");
+    let Some(mut cluster) = Cluster::prepare_with_etcd_members(who, options, 3)? else { return Ok(()) };
     for (name, target) in PROCESSES {
         cluster.add(name, target).await?;
     }

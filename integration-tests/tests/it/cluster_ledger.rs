@@ -1,5 +1,5 @@
-//! Promises P1, P2 and P6 for a cluster: every acknowledged profile is counted exactly once, whichever process dies, hangs, joins or
-//! leaves.
+//! Tests promises P1, P2 and P6 of `ARCHITECTURE.md` for a cluster: every acknowledged profile is counted exactly once, whichever process
+//! dies, hangs, joins or leaves.
 #![expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 
@@ -7,14 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::faults::around;
-use flamelake_integration_tests::ledger::Pushers;
-use flamelake_integration_tests::{ServerOptions, until};
+use flamelake_integration_tests::faults::random_duration_around;
+use flamelake_integration_tests::ledger::BackgroundPushers;
+use flamelake_integration_tests::{ServerOptions, wait_until};
 use flamelake_testkit::seeded_rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 const INGESTERS: [&str; 3] = ["ingester-0", "ingester-1", "ingester-2"];
+/// The name and the roles of each process in the cluster.
 pub(crate) const PROCESSES: [(&str, &str); 9] = [
     ("ingester-0", "ingester"),
     ("ingester-1", "ingester"),
@@ -27,12 +28,12 @@ pub(crate) const PROCESSES: [(&str, &str); 9] = [
     ("front-1", "distributor,querier"),
 ];
 /// Long enough for a member to be considered lost: more than `ring.lease-ttl` plus `ring.forget-after`.
-pub(crate) const UNTIL_LOST: Duration = Duration::from_secs(5);
+pub(crate) const MEMBER_LOSS_DELAY: Duration = Duration::from_secs(5);
 const MEAN_PAUSE: Duration = Duration::from_millis(500);
 
-/// Short intervals, so that blocks are flushed and merged continuously and members are soon considered lost.
+/// Returns options with short intervals, so that blocks are flushed and merged continuously and dead members are soon considered lost.
 pub(crate) fn options() -> ServerOptions {
-    ServerOptions::new().fast_pushes().flags([
+    ServerOptions::new().high_rate_limits().flags([
         "ingester.flush-interval=1s",
         "ingester.retain-after-commit=2s",
         "compactor.compaction-interval=500ms",
@@ -42,26 +43,27 @@ pub(crate) fn options() -> ServerOptions {
 }
 
 /// A cluster under load, with the ledger of the pushes.
-pub(crate) struct Run {
+pub(crate) struct ClusterUnderLoad {
     pub(crate) cluster: Cluster,
-    pushers: Pushers,
+    pushers: BackgroundPushers,
     rng: StdRng,
 }
 
-impl Run {
+impl ClusterUnderLoad {
     async fn start(who: &str) -> anyhow::Result<Option<Self>> {
         let Some(cluster) = Cluster::start(who, options(), &PROCESSES).await? else { return Ok(None) };
         Ok(Some(Self::with_cluster(who, cluster)))
     }
 
-    /// Starts pushing. The cluster must have the processes `front-0` and `front-1`.
+    /// Starts background pushes to the cluster, which must have the processes `front-0` and `front-1`.
     pub(crate) fn with_cluster(who: &str, cluster: Cluster) -> Self {
-        let pushers = Pushers::start_on(&[cluster.client("front-0"), cluster.client("front-1")], 0);
+        let pushers = BackgroundPushers::start_on(&[cluster.client("front-0"), cluster.client("front-1")], 0);
         Self { cluster, pushers, rng: seeded_rng(who) }
     }
 
+    /// Sleeps for a random time of about half a second, so that faults hit the cluster at varying moments.
     pub(crate) async fn wait_briefly(&mut self) {
-        tokio::time::sleep(around(&mut self.rng, MEAN_PAUSE)).await;
+        tokio::time::sleep(random_duration_around(&mut self.rng, MEAN_PAUSE)).await;
     }
 
     fn any(&mut self, of: &[&'static str]) -> &'static str {
@@ -69,18 +71,18 @@ impl Run {
     }
 
     /// Checks that queries find all acknowledged profiles and that pushes succeed. Prints how long each took to recover.
-    pub(crate) async fn expect_service(&self, what: &str) -> anyhow::Result<()> {
-        self.expect_service_at("front-0", what).await
+    pub(crate) async fn expect_available(&self, what: &str) -> anyhow::Result<()> {
+        self.expect_available_at("front-0", what).await
     }
 
-    /// Like `expect_service`, but sends the queries to the process `front`.
-    pub(crate) async fn expect_service_at(&self, front: &str, what: &str) -> anyhow::Result<()> {
+    /// Like `expect_available`, but sends the queries to the process `front`.
+    pub(crate) async fn expect_available_at(&self, front: &str, what: &str) -> anyhow::Result<()> {
         let begun = Instant::now();
-        let before = self.pushers.ledger().acknowledged();
-        until("a first push", async || Ok(self.pushers.ledger().acknowledged() > 0)).await?;
+        let before = self.pushers.ledger().acknowledged_count();
+        wait_until("a first push", async || Ok(self.pushers.ledger().acknowledged_count() > 0)).await?;
         self.pushers.ledger().verify(&self.cluster.client(front)).await?;
         let query_time = begun.elapsed();
-        while self.pushers.ledger().acknowledged() == before {
+        while self.pushers.ledger().acknowledged_count() == before {
             ensure!(begun.elapsed() < Duration::from_secs(60), "{what}: pushes are refused for a minute");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -88,11 +90,12 @@ impl Run {
         Ok(())
     }
 
+    /// Stops the pushes. Checks that both front-end processes return every acknowledged profile once, and that no catalog needed repair.
     pub(crate) async fn finish(self) -> anyhow::Result<()> {
         let Self { cluster, pushers, .. } = self;
         let ledger = pushers.stop().await?;
         for front in ["front-0", "front-1"] {
-            ledger.verify_at_rest(&cluster.client(front)).await?;
+            ledger.verify_with_time_series(&cluster.client(front)).await?;
         }
         cluster.expect_no_repairs()
     }
@@ -100,79 +103,79 @@ impl Run {
 
 #[tokio::test]
 async fn survives_the_death_of_everybody() -> anyhow::Result<()> {
-    let Some(mut run) = Run::start("survives_the_death_of_everybody").await? else { return Ok(()) };
+    let Some(mut run) = ClusterUnderLoad::start("survives_the_death_of_everybody").await? else { return Ok(()) };
     for (name, _) in PROCESSES {
         run.wait_briefly().await;
         run.cluster.server(name).kill()?;
         run.wait_briefly().await;
         run.cluster.server(name).launch().await?;
-        run.expect_service(name).await?;
+        run.expect_available(name).await?;
     }
     // Two ingesters are down at once, for long enough that the third recovers their logs.
     let a = INGESTERS[0];
     let b = INGESTERS[1];
     run.cluster.server(a).kill()?;
     run.cluster.server(b).kill()?;
-    run.expect_service("two ingesters lost").await?;
+    run.expect_available("two ingesters lost").await?;
     run.cluster.server(a).launch().await?;
     run.cluster.server(b).launch().await?;
-    run.expect_service("two ingesters back").await?;
+    run.expect_available("two ingesters back").await?;
     run.finish().await
 }
 
 #[tokio::test]
 async fn survives_sleepers() -> anyhow::Result<()> {
-    let Some(mut run) = Run::start("survives_sleepers").await? else { return Ok(()) };
+    let Some(mut run) = ClusterUnderLoad::start("survives_sleepers").await? else { return Ok(()) };
     for name in ["ingester-0", "gateway-0", "compactor-0", "front-1", "ingester-1"] {
         run.wait_briefly().await;
         run.cluster.server(name).pause()?;
-        tokio::time::sleep(UNTIL_LOST).await;
+        tokio::time::sleep(MEMBER_LOSS_DELAY).await;
         run.cluster.server(name).resume()?;
-        run.expect_service(&format!("{name} woke up")).await?;
+        run.expect_available(&format!("{name} woke up")).await?;
     }
     run.finish().await
 }
 
 #[tokio::test]
 async fn survives_the_loss_of_etcd_and_of_the_bucket() -> anyhow::Result<()> {
-    let Some(mut run) = Run::start("survives_the_loss_of_etcd").await? else { return Ok(()) };
+    let Some(mut run) = ClusterUnderLoad::start("survives_the_loss_of_etcd").await? else { return Ok(()) };
     run.wait_briefly().await;
     run.cluster.etcd().kill();
-    tokio::time::sleep(UNTIL_LOST).await;
-    run.expect_service("no etcd").await?;
+    tokio::time::sleep(MEMBER_LOSS_DELAY).await;
+    run.expect_available("no etcd").await?;
     run.cluster.etcd().launch();
-    run.expect_service("etcd back").await?;
+    run.expect_available("etcd back").await?;
     run.cluster.etcd().wipe();
     run.wait_briefly().await;
     run.cluster.etcd().launch();
-    run.expect_service("etcd wiped").await?;
+    run.expect_available("etcd wiped").await?;
     run.wait_briefly().await;
     run.cluster.s3.kill();
-    tokio::time::sleep(UNTIL_LOST).await;
+    tokio::time::sleep(MEMBER_LOSS_DELAY).await;
     ensure!(run.cluster.s3.launch()?, "the S3 server does not come back");
-    run.expect_service("bucket back").await?;
+    run.expect_available("bucket back").await?;
     let victim = run.any(&INGESTERS);
-    run.cluster.server(victim).crash().await?;
-    run.expect_service(victim).await?;
+    run.cluster.server(victim).kill_and_restart().await?;
+    run.expect_available(victim).await?;
     run.finish().await
 }
 
 #[tokio::test]
 async fn survives_rolling_restarts_and_scaling() -> anyhow::Result<()> {
-    let Some(mut run) = Run::start("survives_rolling_restarts").await? else { return Ok(()) };
+    let Some(mut run) = ClusterUnderLoad::start("survives_rolling_restarts").await? else { return Ok(()) };
     for (name, _) in PROCESSES {
         run.cluster.server(name).restart().await?;
-        run.expect_service(name).await?;
+        run.expect_available(name).await?;
     }
     run.cluster.add("ingester-3", "ingester").await?;
     run.cluster.add("ingester-4", "ingester").await?;
-    run.expect_service("five ingesters").await?;
+    run.expect_available("five ingesters").await?;
     for name in ["ingester-4", "ingester-0", "ingester-2"] {
         run.wait_briefly().await;
         let mut server = run.cluster.take(name).expect("it runs");
         let status = server.stop().await?;
         ensure!(status.success(), "{name} ended with {status}");
-        run.expect_service(&format!("without {name}")).await?;
+        run.expect_available(&format!("without {name}")).await?;
     }
     run.finish().await
 }

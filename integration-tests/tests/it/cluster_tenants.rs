@@ -1,7 +1,8 @@
-//! A small tenant lives on one ingester, and its queries depend on no other (docs/design/tenants.md).
+//! Tests that a small tenant's pushes go to one ingester, and that its queries do not depend on the other ingesters
+//! (docs/design/tenants.md).
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::pushes::push_cpu;
 use flamelake_integration_tests::{Client, ServerOptions, now_ns};
@@ -17,10 +18,10 @@ async fn push_services(client: &Client) -> anyhow::Result<()> {
 }
 
 async fn total(client: &Client) -> anyhow::Result<i64> {
-    Ok(flame_sum(&flame(client, "{}", Range::around_now()).await?))
+    Ok(tree_total(&query_cpu_tree(client, "{}", TimeRange::around_now()).await?))
 }
 
-/// Returns those of the ingesters whose metric is above zero.
+/// Returns the names of the ingesters on which `metric` is above zero.
 async fn with_metric(cluster: &mut Cluster, names: &[&'static str], metric: &str) -> anyhow::Result<Vec<&'static str>> {
     let mut found = Vec::new();
     for name in names {
@@ -33,7 +34,7 @@ async fn with_metric(cluster: &mut Cluster, names: &[&'static str], metric: &str
 
 #[tokio::test]
 async fn a_small_tenant_depends_on_one_ingester() -> anyhow::Result<()> {
-    // Killed ingesters stay members, so a query that asked one would need a stand-in.
+    // Keep killed ingesters in the ring. If a query needed one of them, another ingester would answer in its place, which a metric reveals.
     let flags = ["distributor.tenant-rate-per-shard=64KiB", "ring.forget-after=1h", "ring.lease-ttl=60s"];
     let processes =
         [("i0", "ingester"), ("i1", "ingester"), ("i2", "ingester"), ("front", "distributor,querier,store-gateway")];
@@ -56,7 +57,7 @@ async fn a_small_tenant_depends_on_one_ingester() -> anyhow::Result<()> {
     let stand_ins = "flamelake_ingester_answers_for_others_total";
     ensure!(with_metric(&mut cluster, &[home, others[1]], stand_ins).await?.is_empty(), "the dead ingester was asked");
 
-    // The mark outlives its ingester, so the query gets the rows from the log.
+    // The tenant's catalog still names the killed ingester, so a surviving ingester reads the rows from the killed one's write-ahead log.
     cluster.server(home).kill()?;
     ensure!(total(&small).await? == once);
     ensure!(with_metric(&mut cluster, &others[1..], stand_ins).await?.len() == 1);

@@ -1,9 +1,10 @@
-//! Promise P8 between processes: local top-k lists and values on call tries give the answers of one whole tree.
+//! Tests promise P8 of `ARCHITECTURE.md` in a cluster. Members send only their most expensive nodes, or only the costs for a call tree that
+//! the querier has cached. Either way, the flame graph must equal that of the complete tree.
 
 use std::collections::BTreeMap;
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::pushes::push_cpu;
 use flamelake_integration_tests::{ServerOptions, now_ns};
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 
 const SERVICES: u64 = 12;
 
-/// Every service has one heavy function of its own, and `shared` is light in each but the heaviest of all. Its tree is too large for the
-/// querier's cache, so it is not sent whole.
+/// Returns the folded stacks of one service. Each service has one expensive function of its own. The function `shared` is cheap in each
+/// service, but the most expensive in total. The call tree is too large for the querier's cache, so members do not send it whole.
 fn stacks(service: u64) -> String {
     let light = (0..600).map(|at| format!("main;light{service}_{at} {}\n", 1 + at % 3));
     light.chain([format!("main;own{service} {}\nmain;shared 100", 500 + 10 * service)]).collect()
@@ -30,7 +31,7 @@ async fn a_function_that_is_light_in_every_part_is_shown() -> anyhow::Result<()>
     for service in 0..SERVICES {
         push_cpu(&client, &format!("service-{service}"), &stacks(service), now_ns()).await?;
     }
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 3});
     let ask = async || client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await;
 
@@ -44,13 +45,13 @@ async fn a_function_that_is_light_in_every_part_is_shown() -> anyhow::Result<()>
     ensure!(front.metric("flamelake_querier_tree_rounds_total").await? > 0.0);
     ensure!(front.metric("flamelake_querier_whole_trees_total").await? == 0.0);
 
-    // The store-gateway is in the querier's process, so the blocks arrive whole.
+    // After the flush, the store-gateway in the querier's own process supplies complete trees. The result must be the same.
     cluster.flush(&["i0", "i1"]).await?;
     ensure!(ask().await? == (200, from_local_lists));
     Ok(())
 }
 
-/// A program in which all stacks cost about the same, so that no member knows which of them are shown.
+/// Returns folded stacks that all cost about the same, so that a single member cannot determine which of them the flame graph will show.
 fn flat_stacks(part: u64) -> String {
     (0..1500)
         .map(|at| format!("main;a{};b{at};main;c{} {}\n", at % 7, at % 11, 1 + (at * 7919 + part * at) % 13))
@@ -81,10 +82,10 @@ async fn a_flat_program_takes_one_round_and_gives_the_flame_graph_of_its_stacks(
     };
     let client = cluster.client("front");
     let mut totals = BTreeMap::<Vec<String>, i64>::new();
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 500});
     for part in 0..4 {
-        // The head grows by a stack that its call trie lacks.
+        // The second push adds a stack that is missing from the call tree that the querier has cached.
         for stacks in [flat_stacks(part), format!("main;late{part} 90")] {
             push_cpu(&client, "shop", &stacks, now_ns()).await?;
             for (stack, value) in stacks.lines().filter_map(|line| line.split_once(' ')) {
@@ -98,7 +99,7 @@ async fn a_flat_program_takes_one_round_and_gives_the_flame_graph_of_its_stacks(
             expected.sort();
             let cut = expected[expected.len() - 500].0;
             expected.retain(|bar| bar.0 >= cut);
-            // The second time, the querier has the call tries.
+            // Query twice, because the second query uses the call trees that the first one has cached.
             for _ in 0..2 {
                 let (status, answer) =
                     client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await?;

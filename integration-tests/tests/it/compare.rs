@@ -1,12 +1,12 @@
-//! `flamelake diff` finds a function that has become more expensive, and reports nothing if only the work, the pods or the
-//! rhythm of the profiles changed.
+//! Tests that `flamelake diff` finds a function that has become more expensive. It must not report a function if only the load, the number
+//! of pods or the profiling interval has changed.
 
 use std::process::{Command, Output};
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{ProfileBuilder, seeded_rng};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ fn diff(server: &Server, before: &str, after: &str, more: &[&str]) -> anyhow::Re
     let base = selector(before);
     let url = server.url();
     let arguments = ["diff", "--url", &url, "--query", &query, "--base-query", &base, "--confidence", "99.9%"];
-    Ok(Command::new(binary()?).args(arguments).args(more).output()?)
+    Ok(Command::new(binary_path()?).args(arguments).args(more).output()?)
 }
 
 fn text(output: &Output) -> String {
@@ -93,7 +93,8 @@ async fn a_function_that_costs_more_is_found_and_nothing_else() -> anyhow::Resul
     Ok(())
 }
 
-/// Pushes the profiles of one pod of `shop`. Each is its start and length in seconds, and the cores of `parse`, `encode` and `log`.
+/// Pushes the profiles of one pod of `shop`. Each profile is given as its start and length in seconds, and the CPU cores used by `parse`,
+/// `encode` and `log`.
 async fn push_pod(
     server: &Server,
     [version, pod]: [&str; 2],
@@ -120,7 +121,7 @@ async fn compare(server: &Server, before: &str, after: &str) -> anyhow::Result<V
     Ok(found)
 }
 
-/// Returns the summary without the interval of the work, which depends on the numbers of pods and samples.
+/// Removes the confidence interval of the estimated work from a summary, because that interval depends on the numbers of pods and samples.
 fn without_interval(summary: &str) -> String {
     let Some((start, rest)) = summary.split_once("Work ") else { return summary.to_owned() };
     let (work, rest) = rest.split_once(" (").unwrap_or((rest, ")"));
@@ -133,16 +134,16 @@ fn read_summary(found: &Value) -> String {
 
 const USUAL: [f64; 3] = [0.5, 0.3, 0.2];
 
-/// Twenty profiles of 10 s, one after the other.
+/// Describes twenty consecutive profiles of 10 s that all use the given CPU cores.
 fn steady(cores: [f64; 3]) -> impl Iterator<Item = (i64, i64, [f64; 3])> {
     (0..20).map(move |at| (at * 10, 10, cores))
 }
 
 #[tokio::test]
 async fn rhythms_and_numbers_of_pods_are_not_changes() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     let start = now_ns() - 1800 * SECOND;
-    // More pods than the server samples for their spread.
+    // This version has more pods than the server samples when it estimates the variation between pods.
     for pod in 0..70 {
         push_pod(&server, ["many", &format!("p{pod}")], start, steady(USUAL).take(6)).await?;
     }
@@ -185,7 +186,7 @@ async fn rhythms_and_numbers_of_pods_are_not_changes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn both_gates_fail_for_regressions_only() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes().flag("retention-period=30d")).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits().flag("retention-period=30d")).await?;
     let start = now_ns() - 600 * SECOND;
     for (version, cores) in
         [("usual", USUAL), ("faster", [0.25, 0.3, 0.2]), ("twice", [1.0, 0.6, 0.4]), ("slower", [0.5, 0.36, 0.2])]
@@ -194,7 +195,7 @@ async fn both_gates_fail_for_regressions_only() -> anyhow::Result<()> {
         push_pod(&server, [&format!("{version} once"), "a"], start, steady(cores).take(1)).await?;
     }
     for (command, suffix) in [(&["diff"][..], ""), (&["query", "diff"], " once")] {
-        // One profile has too few samples for an estimate of the work.
+        // A single profile has too few samples to estimate how much the load has changed, so the summary differs.
         let said_of = |total: &str, work: &str| match suffix {
             "" => format!("Total {total}. Work {work} ("),
             _ => format!("Total {total}. The change of work is too uncertain"),
@@ -209,7 +210,7 @@ async fn both_gates_fail_for_regressions_only() -> anyhow::Result<()> {
             let query = selector(&format!("{version}{suffix}"));
             let base = selector(&format!("usual{suffix}"));
             let arguments = ["--url", &server.url(), "--query", &query, "--base-query", &base, "--fail-over", "2%"];
-            let output = Command::new(binary()?).args(command).args(arguments).args(flags).output()?;
+            let output = Command::new(binary_path()?).args(command).args(arguments).args(flags).output()?;
             let text = text(&output).replace('-', "−");
             ensure!(
                 output.status.code() == Some(code) && text.contains(said),

@@ -1,10 +1,11 @@
-//! Promise P5 for connections: clients that stall, disconnect, send too much or stay idle do not delay others, and leak no files or memory.
+//! Tests promise P5 of `ARCHITECTURE.md` for connections: clients that stall, disconnect, send too much or stay idle do not delay others,
+//! and leak no files or memory.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -30,7 +31,7 @@ async fn connect(server: &Server) -> anyhow::Result<TcpStream> {
 async fn expect_service(server: &Server) -> anyhow::Result<()> {
     let asked = async {
         push_cpu(&server.client(), "calm", "main 1", now_ns()).await?;
-        flame(&server.client(), r#"{service_name="calm"}"#, Range::around_now()).await
+        query_cpu_tree(&server.client(), r#"{service_name="calm"}"#, TimeRange::around_now()).await
     };
     let tree = tokio::time::timeout(HANG_TIMEOUT, asked).await.context("no answer")??;
     ensure!(tree["main"].0 > 0, "{tree:?}");
@@ -92,7 +93,7 @@ async fn more_connections_than_open_files() -> anyhow::Result<()> {
     for n in 0..20 {
         push_cpu(&client, "calm", "main 1", now_ns() + n).await?;
         ensure!(client.post_status("/ingester/flush").await? < 300, "a flush");
-        flame(&client, r#"{service_name="calm"}"#, Range::around_now()).await?;
+        query_cpu_tree(&client, r#"{service_name="calm"}"#, TimeRange::around_now()).await?;
     }
     drop(idle);
     expect_service(&server).await?;
@@ -167,7 +168,7 @@ async fn bodies_beyond_the_limit_in_chunks() -> anyhow::Result<()> {
             stream.write_all(format!("{PUSH}transfer-encoding: chunked\r\n\r\n").as_bytes()).await?;
             for sent in 0..1024_u64 {
                 let written = tokio::time::timeout(Duration::from_secs(20), stream.write_all(&chunk)).await;
-                // The server may close the connection or stop reading. Either is a rejection.
+                // The server may close the connection or stop reading. Both count as rejecting the body.
                 if !matches!(written, Ok(Ok(()))) {
                     return Ok(sent);
                 }

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_integration_tests::answers::{CPU, Range, tree_of};
-use flamelake_integration_tests::faults::{copy_folder, files, newest_log};
+use flamelake_integration_tests::answers::{CPU, TimeRange, decode_flame_graph};
+use flamelake_integration_tests::faults::{copy_folder, list_files, newest_log_file};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
@@ -49,7 +49,7 @@ impl DataSet {
                 push_cpu(&server.client(), "damage", &format!("main;{frame} 1"), time_ns + at as i64).await?;
             }
             server.flush().await?;
-            let found = fs::read_dir(server.data().join("tenants/anonymous/blocks"))?;
+            let found = fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?;
             let names = found.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
             let names: Vec<String> = names.collect::<anyhow::Result<_>>()?;
             let new = names.into_iter().find(|name| blocks.iter().all(|(known, _)| known != name));
@@ -61,7 +61,7 @@ impl DataSet {
         }
         server.kill()?;
         let folder = tempfile::tempdir()?;
-        copy_folder(&server.data(), folder.path())?;
+        copy_folder(&server.data_folder(), folder.path())?;
         Ok(Self { folder, blocks, logged: logged.into_iter().collect(), options })
     }
 
@@ -72,7 +72,7 @@ impl DataSet {
     /// Prepares a server on a copy of the data, without starting it.
     fn server(&self) -> anyhow::Result<Server> {
         let server = Server::prepare((self.options)())?;
-        copy_folder(self.folder.path(), &server.data())?;
+        copy_folder(self.folder.path(), &server.data_folder())?;
         Ok(server)
     }
 }
@@ -101,14 +101,14 @@ impl Damage {
 
 /// Queries a flame graph of all data. Returns its stack frames and, if the result is partial, the note on what is left out.
 async fn frames(server: &Server) -> anyhow::Result<(BTreeSet<String>, Option<String>)> {
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = json!({
         "profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 1_048_576,
     });
     let method = "querier.v1.QuerierService/SelectMergeStacktraces";
-    let (status, partial, answer) = server.client().json_or_partial(method, &request).await?;
+    let (status, partial, answer) = server.client().json_with_partial_note(method, &request).await?;
     ensure!(status == 200, "{status} {answer}");
-    let tree = tree_of(&serde_json::from_value(answer.get("flamegraph").cloned().unwrap_or(Value::Null))?)?;
+    let tree = decode_flame_graph(&serde_json::from_value(answer.get("flamegraph").cloned().unwrap_or(Value::Null))?)?;
     ensure!(tree.iter().all(|(path, (_, own))| *own == i64::from(path.contains(';'))), "counted twice: {tree:?}");
     let names = tree.keys().filter_map(|path| path.strip_prefix("main;")).map(str::to_owned).collect();
     Ok((names, partial))
@@ -116,10 +116,10 @@ async fn frames(server: &Server) -> anyhow::Result<(BTreeSet<String>, Option<Str
 
 /// Queries a merged pprof, which reads every table. Returns the note on what is left out, if any.
 async fn pprof(server: &Server) -> anyhow::Result<Option<String>> {
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = json!({ "profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms });
     let method = "querier.v1.QuerierService/SelectMergeProfile";
-    let (status, partial, answer) = server.client().json_or_partial(method, &request).await?;
+    let (status, partial, answer) = server.client().json_with_partial_note(method, &request).await?;
     ensure!(status == 200, "{status} {answer}");
     Ok(partial)
 }
@@ -136,7 +136,7 @@ async fn expect_recovery(server: &mut Server) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that a result has all frames, or else is marked as partial and lacks only frames of `at_stake`.
+/// Checks that a result has all stack frames, or else is marked as partial and lacks only frames that are listed in `at_stake`.
 fn check_losses(
     set: &DataSet,
     found: &BTreeSet<String>,
@@ -170,7 +170,7 @@ async fn each_file_of_a_block() -> anyhow::Result<()> {
                 let (block, at_stake) = &set.blocks[rng.random_range(0..BLOCKS)];
                 println!("{file} {damage:?} {}", if warm { "of a running server" } else { "of a stopped one" });
                 let mut server = set.server()?;
-                let path = server.data().join("tenants/anonymous/blocks").join(block).join(file);
+                let path = server.data_folder().join("tenants/anonymous/blocks").join(block).join(file);
                 let used = fs::metadata(&path)?.len() as usize;
                 if warm {
                     server.launch().await?;
@@ -213,7 +213,8 @@ async fn each_object_of_a_catalog() -> anyhow::Result<()> {
     damage_catalog(DataSet::with_options(|| options().flag("catalog.format-max=1")).await?, 2).await
 }
 
-/// With more frequent checkpoints, this catalog would count as large, and they would wait for the compactor.
+/// Checkpoints must not be more frequent in this test. Otherwise the catalog would count as large, and writing them would be left to the
+/// compactor.
 #[tokio::test]
 async fn each_object_of_a_catalog_of_format_2() -> anyhow::Result<()> {
     let options = || ServerOptions::new().flags(["catalog.checkpoint-every=4", "compactor.cleanup-interval=1h"]);
@@ -224,7 +225,7 @@ async fn each_object_of_a_catalog_of_format_2() -> anyhow::Result<()> {
 async fn damage_catalog(set: DataSet, checkpoints: usize) -> anyhow::Result<()> {
     let mut rng = seeded_rng("each_object_of_a_catalog");
     let catalog = Path::new("tenants/anonymous/catalog");
-    let objects = files(&set.folder.path().join(catalog))?;
+    let objects = list_files(&set.folder.path().join(catalog))?;
     ensure!(objects.len() >= BLOCKS + checkpoints, "{objects:?}");
     for object in &objects {
         let object = object.strip_prefix(set.folder.path())?;
@@ -239,9 +240,9 @@ async fn damage_catalog(set: DataSet, checkpoints: usize) -> anyhow::Result<()> 
                 if warm {
                     server.launch().await?;
                 }
-                let path = server.data().join(object);
+                let path = server.data_folder().join(object);
                 if !path.is_file() {
-                    continue; // The server may have deleted it at startup.
+                    continue; // The server may have deleted this file at startup.
                 }
                 damage.apply(&path, fs::metadata(&path)?.len() as usize, &mut rng)?;
                 if !warm {
@@ -265,7 +266,7 @@ async fn damage_catalog(set: DataSet, checkpoints: usize) -> anyhow::Result<()> 
 async fn a_catalog_of_which_only_the_end_is_left() -> anyhow::Result<()> {
     let set = DataSet::new().await?;
     let mut server = set.server()?;
-    let mut objects = files(&server.data().join("tenants/anonymous/catalog"))?;
+    let mut objects = list_files(&server.data_folder().join("tenants/anonymous/catalog"))?;
     let end = objects.iter().rposition(|path| !path.to_string_lossy().contains("checkpoints")).context("a commit")?;
     objects.remove(end);
     for object in objects {
@@ -288,8 +289,8 @@ async fn the_last_commit_when_its_log_is_gone() -> anyhow::Result<()> {
         server.launch().await?;
         server.flush().await?;
         server.stop().await?;
-        let commits = files(&server.data().join("tenants/anonymous/catalog"))?;
-        for log in files(&server.data().join("log"))?.iter().filter(|path| path.extension().is_some()) {
+        let commits = list_files(&server.data_folder().join("tenants/anonymous/catalog"))?;
+        for log in list_files(&server.data_folder().join("log"))?.iter().filter(|path| path.extension().is_some()) {
             fs::remove_file(log)?;
         }
         let is_commit = |path: &&PathBuf| !path.to_string_lossy().contains("checkpoints");
@@ -322,7 +323,7 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
     for place in ["a record in the middle", "the last record", "cut", "gone"] {
         println!("{place}");
         let mut server = set.server()?;
-        let log = newest_log(&server.data())?;
+        let log = newest_log_file(&server.data_folder())?;
         let mut bytes = fs::read(&log)?;
         let records = records(&bytes);
         let middle = records.len() - 6;
@@ -359,7 +360,7 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
             ensure!(lost == 0 || partial.is_some(), "{place}: lost without a word");
             ensure!(server.metric("flamelake_journal_damaged_records_total").await? > 0.0, "not counted");
             ensure!(server.log().contains("a damaged log record is excluded"), "not logged");
-            let kept = files(&server.data().join("log/damaged"))?;
+            let kept = list_files(&server.data_folder().join("log/damaged"))?;
             ensure!(kept.len() == 1, "the damaged file is kept: {kept:?}");
         }
         expect_recovery(&mut server).await.with_context(|| place.to_owned())?;
@@ -380,7 +381,7 @@ async fn the_first_file_of_a_log() -> anyhow::Result<()> {
         push_cpu(&server.client(), "rotated", &folded, time_ns + n).await?;
     }
     server.kill()?;
-    let logs: Vec<PathBuf> = files(&server.data().join("log"))?;
+    let logs: Vec<PathBuf> = list_files(&server.data_folder().join("log"))?;
     let logs: Vec<&PathBuf> = logs.iter().filter(|path| path.extension().is_some_and(|e| e == "log")).collect();
     ensure!(logs.len() > 2, "{logs:?}");
     fs::remove_file(logs[0])?;

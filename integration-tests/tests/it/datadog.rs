@@ -1,9 +1,9 @@
-//! The requests of Datadog's libraries. `scripts/real/datadog-test.py` runs the real ones.
+//! Sends requests in the form that Datadog's profiling libraries use. `scripts/real/datadog-test.py` tests the real libraries.
 
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
@@ -18,8 +18,10 @@ fn to_form(parts: &[(&str, Vec<u8>)]) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_token_is_taken_from_what_each_library_can_send() -> anyhow::Result<()> {
-    let drawn =
-        Command::new(binary()?).args(["token", "--for", "a", "--right", "push,query", "--datadog"]).output()?.stdout;
+    let drawn = Command::new(binary_path()?)
+        .args(["token", "--for", "a", "--right", "push,query", "--datadog"])
+        .output()?
+        .stdout;
     let (token, line) = str::from_utf8(&drawn)?.split_once('\n').context("a token and its line")?;
     ensure!(
         token.len() == 32 && token.bytes().all(|digit| digit.is_ascii_hexdigit()),
@@ -44,7 +46,7 @@ async fn a_token_is_taken_from_what_each_library_can_send() -> anyhow::Result<()
         ensure!(answer.0 == status, "{header}: {value}: {}", answer.0);
     }
     ensure!(
-        server.client().get_with("/api/v1/readings", &[("dd-api-key", token)]).await.is_err(),
+        server.client().get_with_headers("/api/v1/readings", &[("dd-api-key", token)]).await.is_err(),
         "only pushes take the header"
     );
     Ok(())
@@ -56,14 +58,14 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
     let start_ns = (now_ns() / MINUTE_NS - 5) * MINUTE_NS;
     let frames = "|lm:Shop |ns:Shop.Orders |ct:Cart |fn:Add;|lm:System.Private.CoreLib |ns:System.Text |ct:StringBuilder |fn:Append";
     let message = "Invalid column name. ".repeat(120);
-    // The profile states the end of its minute, as that of Node.js does.
+    // The profile's timestamp is the end of the profiled minute, as in the profiles of Datadog's Node.js library.
     let profile = ProfileBuilder::cpu().time_ns(start_ns + MINUTE_NS).duration_ns(MINUTE_NS);
     let profile = (0..50)
         .fold(profile, |all, object| all.sample(frames, &[2], |one| _ = one.label("object id", &object.to_string())));
     let profile = profile.sample(frames, &[1], |one| _ = one.label("exception message", &message));
     let start = chrono::DateTime::from_timestamp_nanos(start_ns).to_rfc3339();
     let event = json!({"tags_profiler": "service:shop", "start": start}).to_string().into_bytes();
-    // With the builder's default file among its strings, this would be a profile of Go.
+    // Replace the builder's default file name `main.go`, which would make the server treat this as a Go profile.
     let mut bytes = profile.plain();
     let at = bytes.windows(7).position(|text| text == b"main.go").expect("the default file");
     bytes[at..at + 7].copy_from_slice(b"Cart.cs");
@@ -97,7 +99,7 @@ async fn tags_kinds_spans_and_the_tenant_arrive() -> anyhow::Result<()> {
     ];
     let body = to_form(&parts);
     let form = [FORM];
-    // The header holds `a:x`.
+    // `YTp4` is the Base64 encoding of `a:x`, where the user name `a` selects the tenant.
     for (client, status) in [(server.client(), 401), (server.client().with_authorization("Basic YTp4"), 200)] {
         ensure!(client.post("/profiling/v1/input", &form, body.clone()).await?.0 == status);
     }

@@ -9,15 +9,15 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1::SelectMergeProfileRequest;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_request, until};
+use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_request, wait_until};
 use flamelake_testkit::tools;
 use prost::Message as _;
 use serde_json::{Value, json};
 
-use crate::source_maps::describe_use;
+use crate::source_maps::upload_status;
 
 /// The maximum number of addresses tested per binary. They are spread over its functions.
 const ADDRESSES: usize = 300;
@@ -38,6 +38,7 @@ fn sources() -> PathBuf {
     flamelake_testkit::package_dir().join("clients/native")
 }
 
+/// Reads the GNU build id of an ELF file with `readelf`.
 pub(crate) fn build_id(file: &Path) -> anyhow::Result<String> {
     let notes = run("readelf", &["-n", &file.display().to_string()], Path::new("/"))?;
     let id = notes.lines().find_map(|line| line.trim().strip_prefix("Build ID: "));
@@ -45,7 +46,7 @@ pub(crate) fn build_id(file: &Path) -> anyhow::Result<String> {
 }
 
 /// Returns a sample of addresses within the functions whose names contain `own`.
-pub(crate) fn addresses(file: &Path, own: &str) -> anyhow::Result<Vec<u64>> {
+pub(crate) fn sample_addresses(file: &Path, own: &str) -> anyhow::Result<Vec<u64>> {
     let listed = run("nm", &["--defined-only", "-S", &file.display().to_string()], Path::new("/"))?;
     let mut out = Vec::new();
     for line in listed.lines() {
@@ -88,15 +89,23 @@ fn addr2line(file: &Path, addresses: &[u64]) -> anyhow::Result<BTreeMap<u64, Fra
     Ok(out)
 }
 
+/// Where a binary is loaded in the memory of a process. The default, all zeros, makes addresses equal those in the file.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct MappedRange {
+    memory_start: u64,
+    memory_limit: u64,
+    file_offset: u64,
+}
+
 /// Builds a profile with one sample per address, as a profiler without symbols would send it.
-pub(crate) fn profile(name: &str, id: &str, addresses: &[u64], mapping: (u64, u64, u64)) -> Vec<u8> {
+pub(crate) fn profile(name: &str, id: &str, addresses: &[u64], mapping: MappedRange) -> Vec<u8> {
     let mut strings: Vec<String> = vec![String::new()];
     let mut text = |text: &str| {
         strings.push(text.to_owned());
         strings.len() as i64 - 1
     };
     let cpu = pprof::ValueType { r#type: text("cpu"), unit: text("nanoseconds") };
-    let (memory_start, memory_limit, file_offset) = mapping;
+    let MappedRange { memory_start, memory_limit, file_offset } = mapping;
     let filename = text(&format!("/usr/bin/{name}"));
     let build_id = text(id);
     let mapping =
@@ -119,6 +128,7 @@ pub(crate) fn profile(name: &str, id: &str, addresses: &[u64], mapping: (u64, u6
     profile.encode_to_vec()
 }
 
+/// Pushes an encoded pprof as a CPU profile of the service.
 pub(crate) async fn push_native(server: &Server, service: &str, profile: Vec<u8>) -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", service)];
     Ok(push(&server.client(), &push_request(&labels, vec![(profile, "")])).await??)
@@ -126,7 +136,7 @@ pub(crate) async fn push_native(server: &Server, service: &str, profile: Vec<u8>
 
 /// Queries the merged pprof of a service and returns the frames at each address.
 pub(crate) async fn query_frames(server: &Server, service: &str) -> anyhow::Result<BTreeMap<u64, Frames>> {
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request = SelectMergeProfileRequest {
         profile_type_id: CPU.to_owned(),
         label_selector: format!("{{service_name=\"{service}\"}}"),
@@ -150,7 +160,7 @@ pub(crate) async fn query_frames(server: &Server, service: &str) -> anyhow::Resu
 
 fn upload(server: &Server, file: &Path) -> anyhow::Result<String> {
     let url = server.url();
-    run(binary()?, &["debuginfo", "upload", "--url", &url, &file.display().to_string()], Path::new("/"))
+    run(binary_path()?, &["debuginfo", "upload", "--url", &url, &file.display().to_string()], Path::new("/"))
 }
 
 /// Compiles the sample program in `language`. If the compiler is missing, reports a skip and returns `None`.
@@ -177,11 +187,11 @@ async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("late_upload", folder.path(), language)? else { return Ok(()) };
     let id = build_id(&file)?;
-    let at = addresses(&file, own)?;
+    let at = sample_addresses(&file, own)?;
     let expected = addr2line(&file, &at)?;
     ensure!(expected.values().any(|frames| frames.len() > 1), "nothing was inlined: the test asks too little");
     let server = Server::start(ServerOptions::new()).await?;
-    push_native(&server, language, profile(language, &id, &at, (0, 0, 0))).await?;
+    push_native(&server, language, profile(language, &id, &at, MappedRange::default())).await?;
     ensure!(query_frames(&server, language).await?.values().all(Vec::is_empty), "names from nowhere");
     let printed = upload(&server, &file)?;
     ensure!(printed.ends_with("uploaded\n"), "{printed}");
@@ -203,18 +213,19 @@ async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A program after `dwz -m`, with the frames that it had before.
-pub(crate) struct Shrunk {
+/// A binary whose debug information `dwz -m` has partly moved to a supplementary file, with the frames that its addresses had before.
+pub(crate) struct DwzBinary {
     pub(crate) file: PathBuf,
     pub(crate) supplement: PathBuf,
     pub(crate) frames: BTreeMap<u64, Frames>,
 }
 
-/// Moves what two programs share into a supplementary file, as distributions do.
-pub(crate) fn shrink_with_dwz(who: &str, folder: &Path, flags: &[&str]) -> anyhow::Result<Option<Shrunk>> {
+/// Compiles the C++ sample and runs `dwz`, which moves the debug information that two binaries share into a supplementary file, as Linux
+/// distributions do.
+pub(crate) fn shrink_with_dwz(who: &str, folder: &Path, flags: &[&str]) -> anyhow::Result<Option<DwzBinary>> {
     let Some(dwz) = tools::program(who, "dwz", &["--version"]) else { return Ok(None) };
     let Some(file) = compile(who, folder, "cpp")? else { return Ok(None) };
-    let frames = addr2line(&file, &addresses(&file, "flame")?)?;
+    let frames = addr2line(&file, &sample_addresses(&file, "flame")?)?;
     ensure!(frames.values().any(|frames| frames.len() > 1), "nothing was inlined: the test asks too little");
     fs::copy(&file, folder.join("twin"))?;
     run(
@@ -223,36 +234,41 @@ pub(crate) fn shrink_with_dwz(who: &str, folder: &Path, flags: &[&str]) -> anyho
         folder,
     )?;
     fs::remove_file(folder.join("twin"))?;
-    Ok(Some(Shrunk { file, supplement: folder.join("shared.debug"), frames }))
+    Ok(Some(DwzBinary { file, supplement: folder.join("shared.debug"), frames }))
 }
 
 #[tokio::test]
 async fn inlined_functions_survive_dwz() -> anyhow::Result<()> {
     for flags in [&[][..], &["--dwarf-5"]] {
         let folder = tempfile::tempdir()?;
-        let Some(Shrunk { file, supplement, frames }) = shrink_with_dwz("dwz", folder.path(), flags)? else {
+        let Some(DwzBinary { file, supplement, frames }) = shrink_with_dwz("dwz", folder.path(), flags)? else {
             return Ok(());
         };
         let id = build_id(&file)?;
         let server = Server::start(ServerOptions::new()).await?;
-        push_native(&server, "cpp", profile("cpp", &id, &Vec::from_iter(frames.keys().copied()), (0, 0, 0))).await?;
+        push_native(
+            &server,
+            "cpp",
+            profile("cpp", &id, &Vec::from_iter(frames.keys().copied()), MappedRange::default()),
+        )
+        .await?;
 
         let elsewhere = tempfile::tempdir()?;
         let moved = elsewhere.path().join("renamed");
         fs::rename(&supplement, &moved)?;
         upload(&server, &file)?;
-        let (_, note) = describe_use(&server, "cpp")?;
+        let (_, note) = upload_status(&server, "cpp")?;
         ensure!(note.contains("inlined functions are missing") && note.contains("shared.debug"), "{note}");
-        run(binary()?, &["debuginfo", "delete", "--url", &server.url(), &id], folder.path())?;
+        run(binary_path()?, &["debuginfo", "delete", "--url", &server.url(), &id], folder.path())?;
 
         let printed = run(
-            binary()?,
+            binary_path()?,
             &["debuginfo", "upload", "--url", &server.url(), ".", &moved.to_string_lossy()],
             folder.path(),
         )?;
         ensure!(printed.ends_with("1 stored, 1 skipped, 0 refused\n"), "{printed}");
         ensure!(query_frames(&server, "cpp").await? == frames, "{flags:?}");
-        until("the use is listed", async || Ok(describe_use(&server, "cpp")? == (true, String::new()))).await?;
+        wait_until("the use is listed", async || Ok(upload_status(&server, "cpp")? == (true, String::new()))).await?;
     }
     Ok(())
 }
@@ -312,11 +328,11 @@ async fn functions_of_addresses_are_found_once_their_binary_is_there() -> anyhow
     let who = "functions_of_addresses_are_found_once_their_binary_is_there";
     let Some(file) = compile(who, folder.path(), "c")? else { return Ok(()) };
     let id = build_id(&file)?;
-    let at = addresses(&file, OWN)?;
+    let at = sample_addresses(&file, OWN)?;
     let expected = costs(&addr2line(&file, &at)?, OWN);
     ensure!(expected.len() > 2, "the test asks too little: {expected:?}");
     let mut server = Server::start(ServerOptions::new()).await?;
-    push_native(&server, "native", profile("c", &id, &at, (0, 0, 0))).await?;
+    push_native(&server, "native", profile("c", &id, &at, MappedRange::default())).await?;
     for names in query_function_costs(&server, OWN, at.len()).await? {
         ensure!(names.is_empty(), "names from nowhere: {names:?}");
     }
@@ -354,10 +370,10 @@ async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("go_has_the_lines_of_its_source", folder.path(), "go")? else { return Ok(()) };
     let id = build_id(&file)?;
-    let at = addresses(&file, "main.sum")?;
+    let at = sample_addresses(&file, "main.sum")?;
     let server = Server::start(ServerOptions::new()).await?;
     upload(&server, &file)?;
-    push_native(&server, "go", profile("go", &id, &at, (0, 0, 0))).await?;
+    push_native(&server, "go", profile("go", &id, &at, MappedRange::default())).await?;
     let source = fs::read_to_string(sources().join("hot.go"))?;
     let line_of = |text: &str| source.lines().position(|line| line.contains(text)).map(|at| at as i64 + 1);
     let mix = line_of("func (m *mixer)").context("mix")?;
@@ -375,11 +391,11 @@ async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
 }
 
 /// Runs the program, which prints the address of one of its functions and the start, limit and offset of its mapping.
-fn own_mapping(file: &Path) -> anyhow::Result<(u64, (u64, u64, u64))> {
+fn own_mapping(file: &Path) -> anyhow::Result<(u64, MappedRange)> {
     let printed = run(file, &[], Path::new("/"))?;
     let numbers: Result<Vec<u64>, _> = printed.split_whitespace().map(|hex| u64::from_str_radix(hex, 16)).collect();
-    let [address, start, limit, offset] = numbers?[..] else { anyhow::bail!("{printed}") };
-    Ok((address, (start, limit, offset)))
+    let [address, memory_start, memory_limit, file_offset] = numbers?[..] else { anyhow::bail!("{printed}") };
+    Ok((address, MappedRange { memory_start, memory_limit, file_offset }))
 }
 
 #[tokio::test]
@@ -396,12 +412,12 @@ async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<(
     let name = |frames: &Frames| frames.iter().map(|(name, _, _)| name.clone()).collect::<Vec<_>>();
     for (kept, has_lines) in [("c", true), ("c.debug", true), ("c.symbols", false)] {
         let server = Server::start(ServerOptions::new()).await?;
-        push_native(&server, "c", profile("c", &id, &[address, mapping.0 + 1], mapping)).await?;
+        push_native(&server, "c", profile("c", &id, &[address, mapping.memory_start + 1], mapping)).await?;
         upload(&server, &folder.join(kept))?;
         let shown = query_frames(&server, "c").await?;
         ensure!(name(&shown[&address]) == ["flame_own_address"], "{kept}: {shown:?}");
         ensure!((shown[&address][0].2 > 0) == has_lines, "{kept}: {shown:?}");
-        let other = &shown[&(mapping.0 + 1)];
+        let other = &shown[&(mapping.memory_start + 1)];
         ensure!(
             !other.is_empty(),
             "{kept}: an address that the table does not hold has a name all the same: {shown:?}"
@@ -414,14 +430,14 @@ async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<(
     Ok(())
 }
 
-/// The same queries are repeated, so that each step finds the caches that the step before it has filled.
+/// Repeats the same queries after each change, so that each step runs against the caches that the previous step has filled.
 #[tokio::test]
 async fn names_follow_the_uploads_and_their_sums_are_cached() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("names_follow_the_uploads", folder.path(), "c")? else { return Ok(()) };
     run("objcopy", &["--strip-debug", "c", "c.symbols"], folder.path())?;
     let id = build_id(&file)?;
-    let at = addresses(&file, "flame_")?;
+    let at = sample_addresses(&file, "flame_")?;
     let with_inlined = costs(&addr2line(&file, &at)?, "flame_");
     let server = Server::start(ServerOptions::new()).await?;
     let own_costs = async || {
@@ -436,10 +452,11 @@ async fn names_follow_the_uploads_and_their_sums_are_cached() -> anyhow::Result<
         let request = json!({"gnuBuildId": id});
         server.client().json("debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo", &request).await
     };
-    // A block has the first addresses. The head gets the others in two steps, so that its names are extended.
+    // The first third of the addresses is flushed to a block. The rest reaches the head in two pushes, so that the head's resolved names
+    // have to be extended.
     upload(&server, &file)?;
     for (step, some) in at.chunks(at.len().div_ceil(3)).enumerate() {
-        push_native(&server, "native", profile("c", &id, some, (0, 0, 0))).await?;
+        push_native(&server, "native", profile("c", &id, some, MappedRange::default())).await?;
         ensure!(!own_costs().await?.is_empty());
         if step == 0 {
             server.flush().await?;

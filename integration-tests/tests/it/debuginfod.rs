@@ -8,11 +8,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::{Server, ServerOptions, until};
+use flamelake_integration_tests::{Server, ServerOptions, wait_until};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::debuginfo::{addresses, build_id, compile, profile, push_native, query_frames, shrink_with_dwz};
+use crate::debuginfo::{
+    MappedRange, build_id, compile, profile, push_native, query_frames, sample_addresses, shrink_with_dwz,
+};
 
 const WHO: &str = "what_nobody_uploaded_is_fetched";
 /// The maximum number of polls, 100 ms apart.
@@ -52,7 +54,7 @@ async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile(WHO, folder.path(), "c")? else { return Ok(()) };
     let id = build_id(&file)?;
-    let at = addresses(&file, "flame_")?;
+    let at = sample_addresses(&file, "flame_")?;
     let served = folder.path().join("buildid").join(&id);
     fs::create_dir_all(&served)?;
     fs::copy(&file, served.join("debuginfo"))?;
@@ -60,8 +62,8 @@ async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
     let flags = [format!("symbolizer.debuginfod-urls={url}"), "symbolizer.refresh-interval=100ms".to_owned()];
     let options = flags.iter().fold(ServerOptions::new(), |options, flag| options.flag(flag));
     let server = Server::start(options).await?;
-    push_native(&server, "c", profile("c", &id, &at, (0, 0, 0))).await?;
-    push_native(&server, "unknown", profile("unknown", "ab12cd34", &at, (0, 0, 0))).await?;
+    push_native(&server, "c", profile("c", &id, &at, MappedRange::default())).await?;
+    push_native(&server, "unknown", profile("unknown", "ab12cd34", &at, MappedRange::default())).await?;
     let mut named = false;
     for _ in 0..TRIES {
         named = query_frames(&server, "c").await?.values().all(|frames| !frames.is_empty());
@@ -71,7 +73,7 @@ async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(named, "no names came; server: {}", server.log());
-    // Addresses of a binary that no server has remain without names.
+    // The addresses of a binary that the debuginfod server does not have stay unresolved.
     ensure!(query_frames(&server, "unknown").await?.values().all(Vec::is_empty));
     Ok(())
 }
@@ -89,8 +91,8 @@ async fn the_supplementary_file_of_dwz_is_fetched_too() -> anyhow::Result<()> {
     let flags = [&format!("symbolizer.debuginfod-urls={url}"), "symbolizer.refresh-interval=100ms"];
     let server = Server::start(ServerOptions::new().flags(flags)).await?;
     let at = Vec::from_iter(shrunk.frames.keys().copied());
-    push_native(&server, "cpp", profile("cpp", &build_id(&shrunk.file)?, &at, (0, 0, 0))).await?;
-    until("all inlined functions", async || Ok(query_frames(&server, "cpp").await? == shrunk.frames)).await
+    push_native(&server, "cpp", profile("cpp", &build_id(&shrunk.file)?, &at, MappedRange::default())).await?;
+    wait_until("all inlined functions", async || Ok(query_frames(&server, "cpp").await? == shrunk.frames)).await
 }
 
 #[tokio::test]
@@ -99,7 +101,7 @@ async fn a_server_that_hangs_or_never_stops_harms_no_query() -> anyhow::Result<(
     let url = format!("symbolizer.debuginfod-urls=http://{}", listener.local_addr()?);
     let flags = [&url, "symbolizer.debuginfod-timeout=10m", "symbolizer.max-symbol-size-bytes=1MiB"];
     let server = Server::start(ServerOptions::new().flags(flags)).await?;
-    push_native(&server, "shop", profile("shop", "ab12cd34", &[0x1000, 0x2000], (0, 0, 0))).await?;
+    push_native(&server, "shop", profile("shop", "ab12cd34", &[0x1000, 0x2000], MappedRange::default())).await?;
     let addresses = query_frames(&server, "shop").await?;
 
     let (mut hanging, _) = listener.accept().await?;

@@ -1,8 +1,8 @@
-//! Promise P2: a push that the client retries counts once, and two profiles that are not retries both count.
+//! Tests promise P2 of `ARCHITECTURE.md`: a push that the client retries counts once, and two profiles that are not retries both count.
 
 use anyhow::ensure;
 use flamelake_api::push::v1::PushRequest;
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 
@@ -21,7 +21,7 @@ async fn push_all(server: &Server, requests: &[&PushRequest]) -> anyhow::Result<
 }
 
 async fn total(server: &Server) -> anyhow::Result<i64> {
-    let tree = flame(&server.client(), r#"{service_name="dedup"}"#, Range::around_now()).await?;
+    let tree = query_cpu_tree(&server.client(), r#"{service_name="dedup"}"#, TimeRange::around_now()).await?;
     Ok(tree.get("main").map_or(0, |(total, _)| *total))
 }
 
@@ -31,7 +31,7 @@ async fn a_retry_counts_once_also_after_a_flush_a_crash_and_a_restart() -> anyho
     let once = request(&[("main 1", now_ns(), "")]);
     push_all(&server, &[&once, &once]).await?;
     ensure!(total(&server).await? == 1, "in the head");
-    server.crash().await?;
+    server.kill_and_restart().await?;
     push_all(&server, &[&once]).await?;
     ensure!(total(&server).await? == 1, "after a crash");
     server.flush().await?;

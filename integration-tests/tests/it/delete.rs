@@ -4,16 +4,18 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::faults::{files, unless_deleted};
+use flamelake_integration_tests::faults::{list_files, none_if_not_found};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
 
+/// Flags that shorten the cleanup delays, so that a delete finishes within seconds.
 pub(crate) const FLAGS: [&str; 3] =
     ["compactor.cleanup-interval=200ms", "catalog.delete-delay=2s", "catalog.orphan-grace=2s"];
 
+/// Requests the deletion of all profiles that match `selector`, and returns the id of the delete.
 pub(crate) async fn delete(client: &Client, selector: &str) -> anyhow::Result<String> {
     let (status, answer) = client.json("api/v1/delete", &json!({ "selector": selector })).await?;
     ensure!(status == 200, "{status}: {answer}");
@@ -21,7 +23,7 @@ pub(crate) async fn delete(client: &Client, selector: &str) -> anyhow::Result<St
 }
 
 /// Waits until the delete is done and returns its receipt.
-pub(crate) async fn receipt(client: &Client, id: &str) -> anyhow::Result<Value> {
+pub(crate) async fn wait_for_receipt(client: &Client, id: &str) -> anyhow::Result<Value> {
     let mut last = String::new();
     for _ in 0..1200 {
         last = client.get_text(&format!("/api/v1/delete/{id}")).await?;
@@ -38,10 +40,11 @@ pub(crate) async fn receipt(client: &Client, id: &str) -> anyhow::Result<Value> 
 /// literally.
 fn remains(data: &Path, service: &str, text: &str, since: SystemTime) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
-    for file in files(data)? {
+    for file in list_files(data)? {
         let path = file.display().to_string();
-        // The server keeps running. It renames its temporary files and deletes what it no longer needs.
-        let Some((metadata, bytes)) = unless_deleted(file.metadata().and_then(|it| Ok((it, std::fs::read(&file)?))))?
+        // The server is still running, so it may rename a temporary file or delete an obsolete one before this loop reads it.
+        let Some((metadata, bytes)) =
+            none_if_not_found(file.metadata().and_then(|it| Ok((it, std::fs::read(&file)?))))?
         else {
             continue;
         };
@@ -68,14 +71,14 @@ async fn nothing_is_left_of_what_was_deleted() -> anyhow::Result<()> {
     push_cpu(&client, "other", "main;other 8", now_ns()).await?;
     let id = delete(&client, r#"{service_name="secret-service"}"#).await?;
     push_cpu(&client, "secret-service", "main;later 16", now_ns()).await?;
-    let receipt = receipt(&client, &id).await?;
+    let receipt = wait_for_receipt(&client, &id).await?;
     ensure!(receipt["profiles"] == 2 && receipt["samples"] == 2, "{receipt}");
-    let tree = flame(&client, "{}", Range::around_now()).await?;
+    let tree = query_cpu_tree(&client, "{}", TimeRange::around_now()).await?;
     ensure!(tree.keys().eq(["main", "main;later", "main;other"]), "{tree:?}");
-    // Files bear the real time, also if the test runs at another one.
+    // Modification times use the real clock even if the test runs with a shifted clock, so subtract the shift.
     let requested = receipt["requested_at_ms"].as_i64().context("a time")? - 1000 * tools::clock_shift_s();
     let since = SystemTime::UNIX_EPOCH + Duration::from_millis(requested.try_into()?);
-    let left = remains(&server.data(), "no-service", "secret_function", since)?;
+    let left = remains(&server.data_folder(), "no-service", "secret_function", since)?;
     ensure!(left.is_empty(), "{left:?}");
     let (status, answer) = client.json("api/v1/delete", &json!({ "selektor": "{}" })).await?;
     ensure!(status == 400, "{status}: {answer}");
@@ -97,10 +100,10 @@ async fn roles_of_a_cluster_delete_everything_of_a_tenant() -> anyhow::Result<()
         push_cpu(&of("front-0", "stays"), &format!("s{service}"), "main;b 1", now_ns()).await?;
     }
     let id = delete(&of("compactor-0", "gone"), "{}").await?;
-    let receipt = receipt(&of("compactor-0", "gone"), &id).await?;
+    let receipt = wait_for_receipt(&of("compactor-0", "gone"), &id).await?;
     ensure!(receipt["profiles"] == 8, "{receipt}");
-    ensure!(flame(&of("front-0", "gone"), "{}", Range::around_now()).await?.is_empty());
-    ensure!(flame(&of("front-0", "stays"), "{}", Range::around_now()).await?.contains_key("main;b"));
+    ensure!(query_cpu_tree(&of("front-0", "gone"), "{}", TimeRange::around_now()).await?.is_empty());
+    ensure!(query_cpu_tree(&of("front-0", "stays"), "{}", TimeRange::around_now()).await?.contains_key("main;b"));
     cluster.expect_no_errors()
 }
 
@@ -109,7 +112,7 @@ async fn deletes_that_race_on_two_compactors_are_final() -> anyhow::Result<()> {
     let processes = [("front", "distributor,ingester,querier,store-gateway"), ("fast", "compactor")];
     let options = ServerOptions::new().flags(FLAGS).flags(["catalog.delete-delay=8s", "log.flush-interval=1ms"]);
     let Some(mut cluster) = Cluster::start("deletes_that_race", options, &processes).await? else { return Ok(()) };
-    cluster.add_with("slow", "compactor", &["testing.storage-faults=put tenants/ delay:200ms"]).await?;
+    cluster.add_with_flags("slow", "compactor", &["testing.storage-faults=put tenants/ delay:200ms"]).await?;
     let front = cluster.client("front");
     for _ in 0..4 {
         for (service, stack) in [("keep", "main 1"), ("a", "main 100"), ("b", "main 10000")] {
@@ -120,9 +123,9 @@ async fn deletes_that_race_on_two_compactors_are_final() -> anyhow::Result<()> {
     let of_a = delete(&cluster.client("slow"), r#"{service_name="a"}"#).await?;
     let of_b = delete(&cluster.client("fast"), r#"{service_name="b"}"#).await?;
     for id in [of_a, of_b] {
-        let receipt = receipt(&cluster.client("fast"), &id).await?;
+        let receipt = wait_for_receipt(&cluster.client("fast"), &id).await?;
         ensure!(receipt["profiles"] == 4, "{receipt}");
     }
-    ensure!(flame_sum(&flame(&front, "{}", Range::around_now()).await?) == 4);
+    ensure!(tree_total(&query_cpu_tree(&front, "{}", TimeRange::around_now()).await?) == 4);
     cluster.expect_no_repairs()
 }

@@ -1,5 +1,5 @@
 //! When the disk is full, pushes are rejected with advice on what to do, queries still work, and no acknowledged profile is lost. Once
-//! space is free again, the server recovers by itself. With a retention by size, it frees the space too.
+//! space is free again, the server recovers by itself. If `compactor.retention-size` is set, the server also frees the space itself.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use flamelake_integration_tests::answers::{Range, series_sum};
-use flamelake_integration_tests::faults::files;
-use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum};
+use flamelake_integration_tests::faults::list_files;
+use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::pushes::{push, random_stacks};
-use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, until};
+use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, wait_until};
 
 /// Far more small pushes than fit into the space that the log has preallocated.
 const FILLERS_MAX: usize = 100_000;
@@ -19,8 +19,8 @@ const FILLERS_MAX: usize = 100_000;
 const RECORD_END_BYTES: u64 = 16;
 
 /// Fills all remaining space with a file in the data folder, and returns its path.
-pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
-    let path = server.data().join(name);
+pub(crate) fn fill_disk(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
+    let path = server.data_folder().join(name);
     let mut file = File::create(&path)?;
     for size in [1 << 20, 4096, 1] {
         let piece = vec![1_u8; size];
@@ -33,9 +33,9 @@ pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
 async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", "filler")];
     let mut last = String::new();
-    // The limit is a number of pushes and no time, so that a busy machine does not fail the test.
+    // Limit the number of pushes rather than the time, so that a busy machine does not fail the test.
     for _ in 0..FILLERS_MAX {
-        // The ledger looks only at the stacks below `main`.
+        // The ledger checks only the stacks below `main`, so it ignores these filler profiles.
         let request = push_request(&labels, vec![(cpu_profile("filler 1", now_ns() - 3_000_000_000_000), "")]);
         if let Err(error) = push(&server.client(), &request).await? {
             if error.code == "resource_exhausted"
@@ -49,19 +49,20 @@ async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
     bail!("no push was refused for want of space: {last:?}")
 }
 
-async fn wait_for_pushes(pushers: &Pushers) -> anyhow::Result<()> {
-    let before = pushers.ledger().acknowledged();
-    until("pushes go on", async || Ok(pushers.ledger().acknowledged() >= before + 20)).await
+async fn wait_for_pushes(pushers: &BackgroundPushers) -> anyhow::Result<()> {
+    let before = pushers.ledger().acknowledged_count();
+    wait_until("pushes go on", async || Ok(pushers.ledger().acknowledged_count() >= before + 20)).await
 }
 
-/// `server` is `None` if its file system could not be mounted. That skip has already been reported.
+/// Fills the server's disk and checks that the server recovers. `server` is `None` if its file system could not be mounted, which has
+/// already been reported as a skip.
 async fn run(server: Option<Server>) -> anyhow::Result<()> {
     let Some(mut server) = server else { return Ok(()) };
-    let pushers = Pushers::start(&server, 3);
+    let pushers = BackgroundPushers::start(&server, 3);
     wait_for_pushes(&pushers).await?;
     server.flush().await?;
 
-    let ballast = fill(&server, "ballast")?;
+    let ballast = fill_disk(&server, "ballast")?;
     push_until_rejected(&server).await?;
     pushers.ledger().verify(&server.client()).await?;
     let status = server.client().post_status("/ingester/flush").await?;
@@ -75,17 +76,17 @@ async fn run(server: Option<Server>) -> anyhow::Result<()> {
     server.flush().await?;
     pushers.ledger().verify(&server.client()).await?;
 
-    let ballast = fill(&server, "ballast")?;
+    let ballast = fill_disk(&server, "ballast")?;
     push_until_rejected(&server).await?;
     server.kill()?;
     // Also take away the space that the log has preallocated, so that not even an end marker fits. Keep a few bytes, because a record may
     // itself end in zeros.
-    for log in files(&server.data())?.iter().filter(|path| path.extension().is_some_and(|e| e == "log")) {
+    for log in list_files(&server.data_folder())?.iter().filter(|path| path.extension().is_some_and(|e| e == "log")) {
         let used = fs::read(log)?.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let kept = fs::metadata(log)?.len().min(used as u64 + RECORD_END_BYTES);
         File::options().write(true).open(log)?.set_len(kept)?;
     }
-    let more = fill(&server, "more")?;
+    let more = fill_disk(&server, "more")?;
     server.launch().await?;
     ensure!(server.log().contains("no log can be opened"), "there was room for a log");
     pushers.ledger().verify(&server.client()).await?;
@@ -95,11 +96,11 @@ async fn run(server: Option<Server>) -> anyhow::Result<()> {
     wait_for_pushes(&pushers).await?;
     server.flush().await?;
     let ledger = pushers.stop().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.restart().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     let left: Vec<PathBuf> =
-        files(&server.data())?.into_iter().filter(|path| path.to_string_lossy().contains('#')).collect();
+        list_files(&server.data_folder())?.into_iter().filter(|path| path.to_string_lossy().contains('#')).collect();
     ensure!(left.is_empty(), "unfinished files are left: {left:?}");
     let mut logged_errors = server.logged_errors();
     logged_errors.retain(|line| !line.contains("no log can be opened"));
@@ -108,9 +109,9 @@ async fn run(server: Option<Server>) -> anyhow::Result<()> {
 }
 
 fn options() -> ServerOptions {
-    // Without a reserve, the log itself runs into the full disk. `mistakes.rs` tests the reserve.
+    // Turn off the disk reserve, so that writes to the write-ahead log hit the full disk. `mistakes.rs` tests the reserve.
     let flags = ["ingester.flush-interval=2s", "ingester.retain-after-commit=1s", "storage.filesystem.reserve-bytes=0"];
-    ServerOptions::new().fast_pushes().flags(flags)
+    ServerOptions::new().high_rate_limits().flags(flags)
 }
 
 #[tokio::test]
@@ -128,7 +129,7 @@ async fn a_full_ext4() -> anyhow::Result<()> {
 async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::Result<()> {
     const STACKS: u64 = 1000;
     const PUSHES: u64 = 10 * (8 << 20) / (120 * STACKS);
-    let options = ServerOptions::new().fast_pushes().flag("compactor.retention-size=6MiB");
+    let options = ServerOptions::new().high_rate_limits().flag("compactor.retention-size=6MiB");
     let Some(mut server) = Server::start_on_tmpfs(options, "8m").await? else { return Ok(()) };
     let client = server.client();
     let mut times_ns = Vec::new();
@@ -137,7 +138,7 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
     for number in 0..PUSHES {
         let time_ns = start_ns + 1_000_000_000 * number as i64;
         let stacks = random_stacks(number, STACKS);
-        // So small a log holds few profiles, which a fast client can send during one flush. On a busy machine, the client can also be
+        // The write-ahead log is so small here that a fast client can fill it during one flush. On a busy machine, the client can also be
         // faster than the removal of old blocks. The server must make room by itself in both cases.
         let mut found_disk_full = false;
         let is_stored = async || match push_cpu(&client, "shop", &stacks, time_ns).await {
@@ -148,7 +149,7 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
             }
             other => other.map(|()| true),
         };
-        until("room for the push", is_stored).await?;
+        wait_until("room for the push", is_stored).await?;
         delayed_pushes += u64::from(found_disk_full);
         times_ns.push(time_ns);
     }
@@ -157,15 +158,15 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     server.restart().await?;
     let client = server.client();
-    let sum_of = async |range| series_sum(&client, r#"{service_name="shop"}"#, range).await;
-    let kept = (sum_of(Range::around_now()).await? / STACKS as f64) as usize;
+    let sum_of = async |range| query_cpu_sum(&client, r#"{service_name="shop"}"#, range).await;
+    let kept = (sum_of(TimeRange::around_now()).await? / STACKS as f64) as usize;
     ensure!(
         (times_ns.len() / 40..times_ns.len() / 10).contains(&kept),
         "{kept} of {} profiles are kept",
         times_ns.len()
     );
     let last_gone_ms = times_ns[times_ns.len() - kept - 1] / 1_000_000;
-    let older = sum_of(Range { end_ms: last_gone_ms + 1, ..Range::around_now() }).await?;
+    let older = sum_of(TimeRange { end_ms: last_gone_ms + 1, ..TimeRange::around_now() }).await?;
     ensure!(older == 0.0, "older profiles are kept instead of the newest");
     Ok(())
 }

@@ -1,12 +1,12 @@
-//! Promise P7: blocks are open files. DuckDB reads the folder of a running server and gets the same results as the API. The DuckDB commands
-//! in the documentation work as printed.
+//! Tests promise P7 of `ARCHITECTURE.md`: blocks are open files. DuckDB reads the folder of a running server and gets the same results as
+//! the API. The DuckDB commands in the documentation work as printed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{CPU, Range, Tree, flame_of, flame_sum, series_sum_of};
+use flamelake_integration_tests::answers::{CPU, CallTree, TimeRange, query_sum, query_tree, tree_total};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{ProfileBuilder, tools};
@@ -52,7 +52,7 @@ fn duckdb(python: &Path, blocks: &Path) -> anyhow::Result<DuckDbSums> {
 }
 
 /// Sums the self values by function name.
-fn by_function(tree: &Tree) -> BTreeMap<String, i64> {
+fn by_function(tree: &CallTree) -> BTreeMap<String, i64> {
     let mut sums = BTreeMap::new();
     for (path, (_, own)) in tree.iter().filter(|(_, (_, own))| *own != 0) {
         *sums.entry(path.rsplit(';').next().unwrap_or_default().to_owned()).or_default() += own;
@@ -96,30 +96,30 @@ async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
         }
         server.flush().await?;
     }
-    let duckdb_sums = duckdb(&python, &server.data().join("tenants/anonymous/blocks"))?;
+    let duckdb_sums = duckdb(&python, &server.data_folder().join("tenants/anonymous/blocks"))?;
     ensure!(duckdb_sums.blocks == 3, "{} blocks of three flushes", duckdb_sums.blocks);
     let client = server.client();
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     for (service, profiles) in &pushed {
         for profile_type in [CPU, HEAP] {
             let key = (service.clone(), profile_type.to_owned());
             let selector = format!("{{service_name={service:?}}}");
-            let tree = flame_of(&client, profile_type, &selector, range).await?;
+            let tree = query_tree(&client, profile_type, &selector, range).await?;
             let sums = duckdb_sums.sums.get(&key).with_context(|| format!("DuckDB does not see {key:?}"))?;
             let sums: BTreeMap<_, _> =
                 sums.iter().filter(|(_, sum)| **sum != 0).map(|(f, s)| (f.clone(), *s)).collect();
             ensure!(by_function(&tree) == sums, "{key:?}: the API {tree:?}, DuckDB {sums:?}");
             let (count, total) = duckdb_sums.profiles[&key];
-            ensure!(flame_sum(&tree) == total, "{key:?}: the API {}, DuckDB {total}", flame_sum(&tree));
-            let series = series_sum_of(&client, profile_type, &selector, range).await?;
+            ensure!(tree_total(&tree) == total, "{key:?}: the API {}, DuckDB {total}", tree_total(&tree));
+            let series = query_sum(&client, profile_type, &selector, range).await?;
             ensure!(series == total as f64, "{key:?}: the series {series}, DuckDB {total}");
             ensure!(count == *profiles, "{key:?}: {count} profiles of {profiles} pushed");
         }
     }
-    let all = flame_of(&client, CPU, "{}", range).await?;
+    let all = query_tree(&client, CPU, "{}", range).await?;
     let total: i64 =
         duckdb_sums.profiles.iter().filter(|((_, kind), _)| kind == CPU).map(|(_, (_, total))| total).sum();
-    ensure!(flame_sum(&all) == total, "all: the API {}, DuckDB {total}", flame_sum(&all));
+    ensure!(tree_total(&all) == total, "all: the API {}, DuckDB {total}", tree_total(&all));
     Ok(())
 }
 
@@ -134,9 +134,10 @@ async fn the_lines_of_the_documentation_work() -> anyhow::Result<()> {
         let lines = text.lines().map(|line| line.trim_start_matches("-- ").trim());
         Ok(lines.filter(|line| line.contains("import duckdb")).map(str::to_owned).collect())
     };
-    let folder = server.data().parent().context("the server's folder")?.to_owned();
-    let block = std::fs::read_dir(server.data().join("tenants/anonymous/blocks"))?.next().context("a block")??.path();
-    // The command in `block.sql` expects that file in the block's folder.
+    let folder = server.data_folder().parent().context("the server's folder")?.to_owned();
+    let block =
+        std::fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?.next().context("a block")??.path();
+    // The command that is documented in `block.sql` expects a copy of `block.sql` in the block's folder.
     std::fs::copy(file("docs/formats/block.sql"), block.join("block.sql"))?;
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
-use flamelake_integration_tests::answers::{Range, flame_of, flame_sum};
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::answers::{TimeRange, query_tree, tree_total};
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions};
 use serde_json::{Value, json};
 
@@ -36,14 +36,14 @@ fn files() -> Vec<(&'static str, Vec<u8>, i64, i64)> {
 
 async fn stored_total(server: &Server, service: &str) -> anyhow::Result<i64> {
     let selector = format!("{{service_name=\"{service}\"}}");
-    Ok(flame_sum(&flame_of(&server.client(), CPU, &selector, Range::around_now()).await?))
+    Ok(tree_total(&query_tree(&server.client(), CPU, &selector, TimeRange::around_now()).await?))
 }
 
 /// Runs `flamelake push` and returns its output.
 fn push(server: &Server, file: &Path, service: &str) -> anyhow::Result<String> {
     let label = format!("service_name={service}");
     let output =
-        Command::new(binary()?).args(["push", "--url", &server.url(), "--label", &label]).arg(file).output()?;
+        Command::new(binary_path()?).args(["push", "--url", &server.url(), "--label", &label]).arg(file).output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{}: {text}", file.display());
     Ok(text)

@@ -1,15 +1,16 @@
-//! The watch finds what was planted in real pushes, keeps it through a kill and a change of owner, and forgets it after a delete.
+//! Tests that the background analysis reports the problems that are planted in pushed profiles. A finding must survive a kill and the move
+//! of its tenant to another process, and must disappear when its profiles are deleted.
 
 use std::process::Stdio;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::faults::{files, unless_deleted};
+use flamelake_integration_tests::faults::{list_files, none_if_not_found};
 use flamelake_integration_tests::prometheus::Prometheus;
 use flamelake_integration_tests::pushes::{push, push_cpu};
-use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request, until};
+use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -18,7 +19,7 @@ const CELL_NS: i64 = 600_000_000_000;
 const OLD_PROFILES: &str = "validation.reject-older-than=0";
 static NOW_NS: LazyLock<i64> = LazyLock::new(|| now_ns() / CELL_NS * CELL_NS);
 
-/// Pushes one profile for each of the cells, which count back from now.
+/// Pushes one profile for each ten-minute interval in `cells`. Interval 0 is the current one, and negative numbers are in the past.
 async fn push_cells(
     client: &Client,
     labels: &[(&str, &str)],
@@ -29,7 +30,8 @@ async fn push_cells(
     Ok(push(client, &push_request(labels, profiles.collect())).await??)
 }
 
-/// Pushes CPU profiles of three pods. `factors` multiply the cost of pricing in each, and the two kinds of request have their own traffic.
+/// Pushes CPU profiles of three pods. `factors` multiplies the cost of the pricing function in each pod. The traffic of the two kinds of
+/// request varies independently.
 async fn push_version(
     client: &Client,
     [service, version]: [&str; 2],
@@ -57,7 +59,7 @@ async fn push_version(
     Ok(())
 }
 
-/// Version 2 of `shop` doubles the cost of pricing.
+/// Pushes two versions of `shop`. Version 2 doubles the cost of the pricing function.
 async fn push_regression(client: &Client) -> anyhow::Result<()> {
     push_version(client, ["shop", "1"], -40..-9, [1.0; 3]).await?;
     push_version(client, ["shop", "2"], -9..0, [2.0; 3]).await
@@ -86,7 +88,7 @@ async fn refresh(client: &Client) -> anyhow::Result<Value> {
 
 #[tokio::test]
 async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> anyhow::Result<()> {
-    let options = ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.ignored-services=ign*"]);
+    let options = ServerOptions::new().high_rate_limits().flags([OLD_PROFILES, "findings.ignored-services=ign*"]);
     let mut server = Server::start(options.flags(crate::delete::FLAGS)).await?;
     let client = server.client();
     push_regression(&client).await?;
@@ -150,7 +152,7 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
         );
     }
 
-    // The comparison behind the finding has the same verdict.
+    // Comparing the two selections that the finding gives as evidence must confirm the finding.
     let side = |name: &str| {
         let scope = &regression["evidence"][name];
         json!({"query": scope["selector"], "from": scope["from_ms"], "until": scope["until_ms"]})
@@ -162,7 +164,8 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     let added =
         release["growth"].as_f64().zip(compared["baseline"]["value"].as_f64()).map(|(part, total)| part * total);
     ensure!(release["verdict"] == "fail" && release["function"] == regression["function"], "{compared}");
-    // A comparison states the amount at the work of its baseline, and a finding at that of its last day.
+    // A comparison reports the added cost at the baseline's load, and a finding at the load of its last day, so scale by the change in
+    // load.
     let work = 1.0 + compared["work_change"].as_f64().context("work")?;
     ensure!(added.is_some_and(|added| (added * work / cores - 1.0).abs() < 0.3), "{cores}: {compared}");
 
@@ -171,16 +174,16 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     ensure!(client.post_status("/api/v1/findings/dismiss?id=0").await? == 404);
     ensure!(client.get_status("/api/v1/findings?state=new").await? == 400);
     ensure!(server.metric("flamelake_findings_open").await? == 3.0);
-    server.crash().await?;
+    server.kill_and_restart().await?;
     let client = server.client();
     expected[2] = "outlier dismissed search-2 shop.price";
     ensure!(list(&refresh(&client).await?) == expected);
     ensure!(list(&get(&client, "findings?service=shop").await?) == expected[3..4]);
 
     let delete = crate::delete::delete(&client, r#"{service_name="sessions"}"#).await?;
-    crate::delete::receipt(&client, &delete).await?;
-    for file in files(&server.data())? {
-        let bytes = unless_deleted(std::fs::read(&file))?.unwrap_or_default();
+    crate::delete::wait_for_receipt(&client, &delete).await?;
+    for file in list_files(&server.data_folder())? {
+        let bytes = none_if_not_found(std::fs::read(&file))?.unwrap_or_default();
         ensure!(!String::from_utf8_lossy(&bytes).contains("store.remember"), "{}", file.display());
     }
     expected.remove(1);
@@ -191,18 +194,18 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
 
 #[tokio::test]
 async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result<()> {
-    let options = ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"]);
+    let options = ServerOptions::new().high_rate_limits().flags([OLD_PROFILES, "findings.interval=200ms"]);
     let processes = [("write", "distributor,ingester,store-gateway"), ("one", "querier"), ("two", "querier")];
     let Some(mut cluster) = Cluster::start("findings", options, &processes).await? else { return Ok(()) };
     push_regression(&cluster.client("write")).await?;
     cluster.flush(&["write"]).await?;
     let reader = cluster.client("one");
-    until("a finding", async || Ok(!list(&get(&reader, "findings").await?).is_empty())).await?;
+    wait_until("a finding", async || Ok(!list(&get(&reader, "findings").await?).is_empty())).await?;
     let found = get(&reader, "findings").await?;
     ensure!(list(&found) == ["regression open shop 2 shop.price"], "{found}");
 
     let mut gauges = [0.0; 2];
-    until("one gauge", async || {
+    wait_until("one gauge", async || {
         gauges = [
             cluster.server("one").metric("flamelake_findings_open").await?,
             cluster.server("two").metric("flamelake_findings_open").await?,
@@ -212,9 +215,9 @@ async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result
     .await?;
     let (owner, heir) = if gauges[0] == 1.0 { ("one", "two") } else { ("two", "one") };
     cluster.server(owner).kill()?;
-    until("the heir's gauge", async || Ok(cluster.server(heir).metric("flamelake_findings_open").await? == 1.0))
+    wait_until("the heir's gauge", async || Ok(cluster.server(heir).metric("flamelake_findings_open").await? == 1.0))
         .await?;
-    // The amount is renewed once an hour, which can be now.
+    // Do not compare the finding's cost, because the server recomputes it once an hour, which may have just happened.
     let kept = get(&cluster.client(heir), "findings").await?;
     let is_kept = |name: &str| kept["findings"][0][name] == found["findings"][0][name];
     ensure!(list(&kept) == list(&found) && ["id", "found_ms", "evidence"].into_iter().all(is_kept), "{kept}");
@@ -223,7 +226,7 @@ async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result
 
 #[tokio::test]
 async fn a_young_service_is_too_early_for_leaks_and_not_checked() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES])).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits().flags([OLD_PROFILES])).await?;
     let client = server.client();
     let heap = |cell: i64| {
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 1 << 19);
@@ -246,10 +249,10 @@ async fn a_young_service_is_too_early_for_leaks_and_not_checked() -> anyhow::Res
     Ok(())
 }
 
-/// The name of the library looks like own code, and only its file shows that it is not.
+/// The library's function name looks like application code. Only its file path shows that it belongs to a dependency.
 #[tokio::test]
 async fn a_finding_and_its_evidence_name_the_caller_of_a_little_known_library() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES])).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits().flags([OLD_PROFILES])).await?;
     let client = server.client();
     for (version, cells, library_cost) in [("1", -40..-9, 1), ("2", -9..0, 6)] {
         let profile = |_| {
@@ -288,19 +291,22 @@ async fn a_finding_and_its_evidence_name_the_caller_of_a_little_known_library() 
 #[tokio::test]
 async fn profiles_that_arrive_after_the_round_of_their_time_are_watched() -> anyhow::Result<()> {
     let server =
-        Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
+        Server::start(ServerOptions::new().high_rate_limits().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
     let client = server.client();
     push_cpu(&client, "punctual", "main 1", now_ns() - CELL_NS / 5).await?;
     server.flush().await?;
-    until("a round", async || Ok(get(&client, "findings").await?["checked"]["services"] == 1)).await?;
-    // The last of these began at least half an hour ago.
+    wait_until("a round", async || Ok(get(&client, "findings").await?["checked"]["services"] == 1)).await?;
+    // These profiles arrive late: even the newest one began well before the analysis round that has just run.
     push_version(&client, ["shop", "1"], -42..-11, [1.0; 3]).await?;
     push_version(&client, ["shop", "2"], -11..-2, [2.0; 3]).await?;
-    until("a finding", async || Ok(list(&get(&client, "findings").await?) == ["regression open shop 2 shop.price"]))
-        .await
+    wait_until(
+        "a finding",
+        async || Ok(list(&get(&client, "findings").await?) == ["regression open shop 2 shop.price"]),
+    )
+    .await
 }
 
-/// Pushes the profiles of one steady pod in one request. Each stack has its seconds per cell.
+/// Pushes the profiles of one pod with a constant load in one request. Each stack is given with its CPU seconds per ten-minute interval.
 async fn push_steady(
     client: &Client,
     [service, version]: [&str; 2],
@@ -325,7 +331,8 @@ async fn counted_requests_tell_slower_code_from_more_work() -> anyhow::Result<()
         (*NOW_NS - 18 * CELL_NS) / 1_000_000_000
     );
     let flags = [format!("findings.prometheus-url={}/", prometheus.url()), format!("findings.requests-query={query}")];
-    let server = Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, &flags[0], &flags[1]])).await?;
+    let server =
+        Server::start(ServerOptions::new().high_rate_limits().flags([OLD_PROFILES, &flags[0], &flags[1]])).await?;
     let client = server.client();
     for (service, version) in [("busy.shop", "2"), ("slow", "2"), ("flag", "1")] {
         push_steady(&client, [service, "1"], -80..-18, &STEADY).await?;
@@ -348,14 +355,14 @@ async fn counted_requests_tell_slower_code_from_more_work() -> anyhow::Result<()
 #[tokio::test]
 async fn a_waiting_release_gets_its_verdict_from_the_watch_and_its_waste_counts_once() -> anyhow::Result<()> {
     let server =
-        Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
+        Server::start(ServerOptions::new().high_rate_limits().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
     let client = server.client();
     let wasteful = [&STEADY[..], &[("main.check;regexp.MustCompile;regexp.Compile;regexp.compile", 100)]].concat();
     for (service, stacks, code) in [("same", &STEADY[..], 0), ("slow", &wasteful, 4)] {
         push_steady(&client, [service, "1"], -40..-9, &STEADY).await?;
-        // The watch finds its tenants in the bucket.
+        // Flush first, because the background analysis discovers tenants by listing the bucket.
         client.post_status("/ingester/flush").await?;
-        let mut command = tokio::process::Command::new(binary()?);
+        let mut command = tokio::process::Command::new(binary_path()?);
         command
             .args(["release", service, "2", "--wait", "--interval", "1s", "--timeout", "2m", "--url", &server.url()])
             .kill_on_drop(true);

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
 use serde_json::{Value, json};
 
@@ -138,7 +138,7 @@ async fn functions_are_found_in_head_blocks_and_terminal() -> anyhow::Result<()>
     server.flush().await?;
     expect_index(&client, start).await?;
     let command = ["query", "functions", "idl", "--output", "csv", "--url", &server.url()];
-    let output = std::process::Command::new(binary()?).args(command).output()?;
+    let output = std::process::Command::new(binary_path()?).args(command).output()?;
     let rows = String::from_utf8(output.stdout)?;
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(output.status.success() && rows.starts_with("function,service_name,"), "{rows}{errors}");

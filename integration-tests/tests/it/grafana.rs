@@ -5,9 +5,11 @@ use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1 as querier;
 use flamelake_api::types::v1 as types;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request, tree_of};
+use flamelake_integration_tests::{
+    Client, Server, ServerOptions, cpu_profile, decode_flame_graph, now_ns, push_request,
+};
 use flamelake_testkit::ProfileBuilder;
 use prost::Message;
 use serde_json::{Value, json};
@@ -71,7 +73,7 @@ async fn the_data_source_is_tested_and_finds_labels() -> anyhow::Result<()> {
     }
     let server = start_with_data().await?;
     let client = server.client();
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     for request in [querier::ProfileTypesRequest { start, end }, querier::ProfileTypesRequest::default()] {
         let answer: querier::ProfileTypesResponse = unary(&client, "ProfileTypes", &request).await?;
         let shown: Vec<(String, String, String)> =
@@ -98,7 +100,7 @@ async fn the_data_source_is_tested_and_finds_labels() -> anyhow::Result<()> {
 async fn the_data_source_draws() -> anyhow::Result<()> {
     let server = start_with_data().await?;
     let client = server.client();
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let profile_type_id = CPU.to_owned();
     let label_selector = r#"{service_name="shop", "k8s.namespace"="eu"}"#.to_owned();
     let request = querier::SelectMergeStacktracesRequest {
@@ -113,7 +115,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     let graph = answer.flamegraph.context("a flame graph")?;
     // The data source uses the first number of the first level as the index of the root's name.
     ensure!(graph.levels[0].values[0] == 0 && graph.names[0] == "total", "{graph:?}");
-    let tree = tree_of(&graph)?;
+    let tree = decode_flame_graph(&graph)?;
     ensure!(tree["main;work"] == (8, 8) && tree["main;other"] == (1, 1), "{tree:?}");
     let request = querier::SelectMergeSpanProfileRequest {
         profile_type_id: profile_type_id.clone(),
@@ -125,7 +127,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
         ..Default::default()
     };
     let answer: querier::SelectMergeSpanProfileResponse = unary(&client, "SelectMergeSpanProfile", &request).await?;
-    ensure!(tree_of(&answer.flamegraph.context("a flame graph")?)?["main;work"] == (5, 5), "the span alone");
+    ensure!(decode_flame_graph(&answer.flamegraph.context("a flame graph")?)?["main;work"] == (5, 5), "the span alone");
     let mut request = querier::SelectSeriesRequest {
         profile_type_id,
         label_selector,
@@ -155,7 +157,7 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
         ..Default::default()
     };
     let answer: querier::SelectMergeStacktracesResponse = unary(&client, "SelectMergeStacktraces", &one).await?;
-    ensure!(tree_of(&answer.flamegraph.context("a flame graph")?)?["main"].0 == 5, "the exemplar's profile");
+    ensure!(decode_flame_graph(&answer.flamegraph.context("a flame graph")?)?["main"].0 == 5, "the exemplar's profile");
     // If the data source could not build a selector, it gets a Connect error in JSON.
     request.label_selector = String::new();
     let path = "/querier.v1.QuerierService/SelectSeries";
@@ -197,7 +199,7 @@ async fn sampled_series_carry_annotations() -> anyhow::Result<()> {
         let labels = [("__name__", "process_cpu"), ("service_name", service)];
         push(&client, &push_request(&labels, vec![(cpu_profile("main;work 3", now_ns()), "")])).await??;
     }
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     for place in ["head", "blocks"] {
         let request = querier::SelectSeriesRequest {
             profile_type_id: CPU.to_owned(),
@@ -236,7 +238,7 @@ async fn sampled_series_carry_annotations() -> anyhow::Result<()> {
 async fn drilldown_asks_in_json() -> anyhow::Result<()> {
     let server = start_with_data().await?;
     let client = server.client();
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let of = |method: &str| format!("/querier.v1.QuerierService/{method}");
     let request =
         json!({"start": start, "end": end, "labelNames": ["service_name", "__profile_type__"], "matchers": []});
@@ -281,7 +283,7 @@ async fn drilldown_asks_in_json() -> anyhow::Result<()> {
 async fn drilldown_keeps_settings_and_files_and_draws_differences() -> anyhow::Result<()> {
     let server = start_with_data().await?;
     let client = server.client();
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let settings = |method: &str| format!("/settings.v1.SettingsService/{method}");
     ensure!(
         browser(&client, &settings("Get"), json!({})).await?["settings"].as_array().is_none_or(Vec::is_empty),

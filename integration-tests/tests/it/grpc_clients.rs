@@ -10,8 +10,10 @@ use flamelake_api::querier::v1::{
     SelectMergeSpanProfileRequest, SelectMergeStacktracesRequest, SelectSeriesRequest, SeriesRequest,
 };
 use flamelake_api::types::v1::{GetProfileStatsRequest, LabelNamesRequest, LabelValuesRequest};
-use flamelake_integration_tests::answers::{CPU, Range};
-use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, tree_of};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
+use flamelake_integration_tests::{
+    Server, ServerOptions, cpu_profile, decode_flame_graph, now_ns, push_cpu, push_request,
+};
 use flamelake_testkit::{ProfileBuilder, tools};
 use tonic::{Code, Request};
 
@@ -38,7 +40,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
     ensure!(refused.code() == Code::Unauthenticated, "{refused}");
 
     let mut querier = QuerierServiceClient::connect(server.url()).await?;
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let profile_type_id = CPU.to_owned();
     let label_selector = r#"{service_name="generated"}"#.to_owned();
     let types = querier.profile_types(of_tenant(ProfileTypesRequest { start, end })).await?.into_inner();
@@ -61,7 +63,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
         ..Default::default()
     };
     let answer = querier.select_merge_stacktraces(of_tenant(stacks.clone())).await?.into_inner();
-    let tree = tree_of(&answer.flamegraph.context("a flame graph")?)?;
+    let tree = decode_flame_graph(&answer.flamegraph.context("a flame graph")?)?;
     ensure!(tree["main"] == (8, 2) && tree["main;a"] == (1, 1) && tree["main;b"] == (5, 5), "{tree:?}");
     let spans = SelectMergeSpanProfileRequest {
         profile_type_id: profile_type_id.clone(),
@@ -72,7 +74,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
         ..Default::default()
     };
     let answer = querier.select_merge_span_profile(of_tenant(spans)).await?.into_inner();
-    let tree = tree_of(&answer.flamegraph.context("a flame graph")?)?;
+    let tree = decode_flame_graph(&answer.flamegraph.context("a flame graph")?)?;
     ensure!(tree["main"] == (5, 0) && tree.len() == 2, "{tree:?}");
     let profile = SelectMergeProfileRequest {
         profile_type_id: profile_type_id.clone(),
@@ -132,7 +134,7 @@ async fn grpcurl_lists_describes_and_calls() -> anyhow::Result<()> {
     ensure!(method.contains(".querier.v1.SelectSeriesRequest"), "{method}");
     let message = grpcurl(&[], &["describe", "google.v1.Profile"])?;
     ensure!(message.contains("repeated string string_table = 6"), "{message}");
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request = format!(r#"{{"name":"service_name","start":{start_ms},"end":{end_ms}}}"#);
     let values = grpcurl(&["-d", &request], &["querier.v1.QuerierService/LabelValues"])?;
     ensure!(values.contains("\"curled\""), "{values}");

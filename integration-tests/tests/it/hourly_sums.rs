@@ -1,11 +1,12 @@
-//! What is stored as hourly sums decides what answers and receipts say, whatever the settings have become since.
+//! Tests old profiles that have been reduced to hourly sums. Query responses and delete receipts must describe the sums that are actually
+//! stored, even if the retention settings have changed since.
 
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, until};
+use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ const DAY_MS: i64 = 24 * HOUR_MS;
 const YEAR: &str = "retention-period=30d hourly-retention-period=400d";
 
 fn options() -> ServerOptions {
-    ServerOptions::new().fast_pushes().flags(crate::delete::FLAGS).flags([
+    ServerOptions::new().high_rate_limits().flags(crate::delete::FLAGS).flags([
         "validation.reject-older-than=0",
         "retention-period=0",
         "findings.enabled=false",
@@ -25,13 +26,14 @@ fn options() -> ServerOptions {
     ])
 }
 
-/// 10:00 of a day in the past. It stays the same if midnight passes during a test.
+/// Returns 10:00 UTC of a past day in Unix milliseconds. The result stays the same if midnight passes during a test.
 fn days_ago(days: i64) -> i64 {
     static TODAY: std::sync::LazyLock<i64> = std::sync::LazyLock::new(|| now_ns() / 1_000_000 / DAY_MS);
     (*TODAY - days) * DAY_MS + 10 * HOUR_MS
 }
 
-/// Pushes a profile for each minute of some hours. Pod `a` uses one core, and pod `b` three. Every other hour begins exactly on time.
+/// Pushes one profile per minute and pod for `hours` hours. Pod `a` uses one core, and pod `b` three. In every second hour, the profiles
+/// start 1 ms after the full minute.
 async fn run_shop(server: &Server, start_ms: i64, hours: i64) -> anyhow::Result<()> {
     for (pod, region, version, cores) in [("a", "eu", "1", 1), ("b", "us", "", 3)] {
         let profile = |minute: i64| {
@@ -78,12 +80,13 @@ fn says(answer: &Value, words: &str) -> bool {
         .any(|note| note["text"].as_str().is_some_and(|it| it.contains(words)))
 }
 
-/// Waits until the day of a time has only sums, which have no pods.
+/// Waits until the profiles that start at `at_ms` have been replaced by hourly sums. Sums have no `pod` label, so they form a single group.
 async fn until_summed(server: &Server, at_ms: i64) -> anyhow::Result<()> {
-    until("sums", async || Ok(reading(server, "", at_ms, at_ms + 12 * HOUR_MS).await?["groups_found"] == 1)).await
+    wait_until("sums", async || Ok(reading(server, "", at_ms, at_ms + 12 * HOUR_MS).await?["groups_found"] == 1)).await
 }
 
-/// A server on which six hours of 40 days ago are sums. Returns their start.
+/// Starts a server on which six hours of profiles from 40 days ago are stored as hourly sums. Returns the server and the start of those
+/// hours.
 async fn start_with_sums() -> anyhow::Result<(Server, i64)> {
     let mut server = Server::start(options()).await?;
     let old = days_ago(40);
@@ -93,10 +96,11 @@ async fn start_with_sums() -> anyhow::Result<(Server, i64)> {
     Ok((server, old))
 }
 
-/// Calls a method of the querier. Returns the status, the header about the range, and the answer.
+/// Calls a method of the querier. Returns the status, the `x-flamelake-range-cut` header and the response body.
 async fn ask(server: &Server, method: &str, mut request: Value) -> anyhow::Result<(u16, String, Value)> {
     if method != "Diff" {
-        (request["profileTypeID"], request["labelSelector"]) = (CPU.into(), "{}".into());
+        request["profileTypeID"] = CPU.into();
+        request["labelSelector"] = "{}".into();
     }
     let url = format!("{}/querier.v1.QuerierService/{method}", server.url());
     let post = reqwest::Client::builder().no_proxy().build()?.post(url).header("content-type", "application/json");
@@ -143,7 +147,8 @@ async fn sums_are_known_as_sums_after_any_change_of_the_settings() -> anyhow::Re
             ensure!(has_cores(&read, 4.0) && says(&read, r#""pod" are in the group"#), "{flags}: {read}");
         }
 
-        // The load has never changed, so a range across the border has the rate of the profiles that know their region.
+        // This range covers both hourly sums and single profiles. Only the single profiles have a `region` label, and the rate must be
+        // computed from them alone.
         for selector in [r#"region="eu""#, r#"region!="us""#] {
             let read = reading(&server, selector, old, recent + DAY_MS).await?;
             ensure!(has_cores(&read, 1.0) && read["total"]["profiles"] == 120, "{flags}: {read}");
@@ -205,8 +210,8 @@ async fn a_week_of_sums_with_different_labels_answers_from_those_that_have_the_l
         until_summed(&server, day).await?;
         restart(&mut server, "").await?;
     }
-    let list = server.data().join("tenants/anonymous/live/blocks.json");
-    until("one block", async || Ok(std::fs::read_to_string(&list)?.lines().count() == 1)).await?;
+    let list = server.data_folder().join("tenants/anonymous/live/blocks.json");
+    wait_until("one block", async || Ok(std::fs::read_to_string(&list)?.lines().count() == 1)).await?;
     for selector in [r#"region="eu""#, r#"region!="us""#] {
         let read = reading(&server, selector, first, first + 2 * DAY_MS).await?;
         ensure!(has_cores(&read, 1.0) && read["total"]["profiles"] == 120 && says(&read, "are left out"), "{read}");
@@ -218,10 +223,10 @@ async fn a_week_of_sums_with_different_labels_answers_from_those_that_have_the_l
 async fn a_year_of_sums_does_not_expire_unseen() -> anyhow::Result<()> {
     let (mut server, old) = start_with_sums().await?;
     let check = ["--retention-period=30d", "--hourly-retention-period=13m", "--config.check"];
-    let checked = Command::new(binary()?).args(check).current_dir(server.data()).output()?;
+    let checked = Command::new(binary_path()?).args(check).current_dir(server.data_folder()).output()?;
     ensure!(!checked.status.success() && String::from_utf8(checked.stderr)?.contains("`m` means minutes"));
 
-    // One recent profile has far more bytes than all sums.
+    // Push one recent profile that is far larger than all sums, so that the sums are only a small share of the stored bytes.
     let stacks = (0..40_000_u64).map(|at| format!("main;{:x}", at.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
     let large = stacks.fold(ProfileBuilder::cpu(), |profile, stack| profile.stack(&stack, &[1])).time_ns(now_ns());
     let labels = [("__name__", "process_cpu"), ("service_name", "large")];
@@ -229,7 +234,7 @@ async fn a_year_of_sums_does_not_expire_unseen() -> anyhow::Result<()> {
     server.flush().await?;
     for flags in ["retention-period=30d", "retention-period=30d hourly-retention-period=35d"] {
         restart(&mut server, flags).await?;
-        until("the alert", async || Ok(server.metric("flamelake_compactor_sudden_expiry_tenants").await? == 1.0))
+        wait_until("the alert", async || Ok(server.metric("flamelake_compactor_sudden_expiry_tenants").await? == 1.0))
             .await?;
         ensure!(server.log().contains("span=6h history=7h"), "{}", server.log());
     }
@@ -248,7 +253,8 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
             let mut profile = ProfileBuilder::cpu().time_ns(days_ago(day) * 1_000_000).duration_ns(1_000_000_000);
             for at in 0..2000_u64 {
                 let value = ((pod * 2000 + at + 1).pow(2).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24) as i64;
-                (profile, total) = (profile.stack(&format!("main;f{at}"), &[value]), total + value);
+                profile = profile.stack(&format!("main;f{at}"), &[value]);
+                total += value;
             }
             let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", &pod.to_string())];
             push(&server.client(), &push_request(&labels, vec![(profile.plain(), "")])).await??;
@@ -256,24 +262,25 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
         server.flush().await?;
     }
     server.stop().await?;
-    // Half of the reserve is left.
-    let ballast = std::fs::File::options().write(true).open(crate::disk_full::fill(&server, "ballast")?)?;
+    // Fill the disk, then free 400 KiB, which is about half of the disk reserve.
+    let ballast = std::fs::File::options().write(true).open(crate::disk_full::fill_disk(&server, "ballast")?)?;
     ballast.set_len(ballast.metadata()?.len() - (400 << 10))?;
     server.set_flags(&["retention-period=2d", "hourly-retention-period=400d"].map(str::to_owned));
     server.launch().await?;
     let labels = [("__name__", "process_cpu"), ("service_name", "new")];
     let request =
         push_request(&labels, vec![(ProfileBuilder::cpu().stack("main", &[1]).time_ns(now_ns()).plain(), "")]);
-    until("room for a push", async || Ok(push(&server.client(), &request).await?.is_ok())).await?;
+    wait_until("room for a push", async || Ok(push(&server.client(), &request).await?.is_ok())).await?;
     let read = reading(&server, "", days_ago(15), days_ago(5)).await?;
     ensure!(read["total"]["sum"] == total && read["total"]["profiles"] == 160 && says(&read, "whole hours"), "{read}");
     Ok(())
 }
 
-/// Runs a command line in a shell, as a user who pastes it would. Returns the exit code, the remarks and the output.
+/// Runs `flamelake` with these arguments in a shell, as a user who pastes a command would. Returns the exit code, stderr, and stdout parsed
+/// as JSON.
 fn run(line: &str) -> anyhow::Result<(Option<i32>, String, Value)> {
     let mut shell = Command::new("sh");
-    let output = shell.args(["-c", &format!("\"$0\" {line}")]).arg(binary()?).output()?;
+    let output = shell.args(["-c", &format!("\"$0\" {line}")]).arg(binary_path()?).output()?;
     let remarks = String::from_utf8(output.stderr)?;
     let document = serde_json::from_slice(&output.stdout).context(remarks.clone())?;
     Ok((output.status.code(), remarks, document))
@@ -299,7 +306,7 @@ async fn a_receipt_names_the_sums_that_stay_and_offers_to_delete_them() -> anyho
         Ok(done["receipt"]["profiles"].clone())
     };
 
-    // The last sums begin before this range.
+    // This range starts in the middle of the last summed hour, so the delete cannot remove that hour's sums.
     let (code, remarks, done) =
         delete(&format!("shop --from {} --until {}", old + 310 * MINUTE_MS, old + 7 * HOUR_MS))?;
     ensure!(remarks.starts_with("waiting until about 2") && !remarks.contains("no stored byte"), "{remarks}");
@@ -311,7 +318,7 @@ async fn a_receipt_names_the_sums_that_stay_and_offers_to_delete_them() -> anyho
     ensure!(run(&format!("admin delete show {} --url {}", done["id"], server.url()))?.0 == Some(5));
     ensure!(accept_offer(&remarks)? == 120 && left(old).await? == 600);
 
-    // The sums have kept this label, so it is known that those without it match.
+    // Hourly sums keep the `version` label, so the delete can determine that the sums without a version match.
     let (code, remarks, done) = delete(&format!("-q '{{version!=\"1\"}}' --until {}", old + DAY_MS))?;
     ensure!(code == Some(0) && done["receipt"]["kept"].is_null() && left(old).await? == 300, "{remarks} {done}");
     let (code, remarks, _) = delete("other pod=a")?;

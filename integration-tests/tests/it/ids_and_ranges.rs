@@ -1,7 +1,8 @@
-//! Ids of spans, traces and sessions give the right sums, and the limits on the range and the work of a query are reported.
+//! Tests that selecting by span, trace or session id gives the right sums, and that responses report when a query's range or work was
+//! limited.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum, series_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum, query_cpu_tree, tree_total};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, push_request};
 use flamelake_testkit::ProfileBuilder;
@@ -34,10 +35,10 @@ async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<
     let labels = [("__name__", "process_cpu"), ("service_name", "s")];
     push(&client, &push_request(&labels, vec![(profile.gzip(), "")])).await??;
     ingest(&client, "s{profile_id=53995c3f42cd8ad8}", time_ns, "named 16").await?;
-    // Older releases stored the ids of dd-trace as labels of series, like this.
+    // Older releases stored the span ids of Datadog's tracer as series labels, which this push imitates.
     let old = ProfileBuilder::cpu().time_ns(time_ns).stack("old", &[32]).gzip();
     push(&client, &push_request(&[labels[0], labels[1], ("local root span id", "52")], vec![(old, "")])).await??;
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     for place in ["head", "block"] {
         for (selector, expected) in [
             (&*format!(r#"{{trace_id="{TRACE}"}}"#), 1),
@@ -50,8 +51,10 @@ async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<
             (r#"{"local root span id"="52"}"#, 38),
             (r#"{"local root span id"="53"}"#, 0),
         ] {
-            let sums =
-                (flame_sum(&flame(&client, selector, range).await?), series_sum(&client, selector, range).await?);
+            let sums = (
+                tree_total(&query_cpu_tree(&client, selector, range).await?),
+                query_cpu_sum(&client, selector, range).await?,
+            );
             ensure!(sums == (expected, expected as f64), "{selector} in the {place}: {sums:?}");
         }
         server.flush().await?;
@@ -59,7 +62,7 @@ async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<
     let request = json!({"matchers": ["{}"], "labelNames": ["span id", "profile_id"], "start": range.start_ms, "end": range.end_ms});
     let (_, sets) = client.json("querier.v1.QuerierService/Series", &request).await?;
     ensure!(sets == json!({}), "{sets}");
-    let refusal = flame(&client, r#"{trace_id="12345"}"#, range).await.err().context("a refusal")?;
+    let refusal = query_cpu_tree(&client, r#"{trace_id="12345"}"#, range).await.err().context("a refusal")?;
     ensure!(format!("{refusal:#}").contains("32 hex characters"), "{refusal:#}");
     Ok(())
 }
@@ -75,7 +78,9 @@ async fn each_session_counts_once_and_large_files_are_stored() -> anyhow::Result
     let wide: String = (0..20_000).map(|number| format!("main;b{};a{} 1\n", number / 150, number % 150)).collect();
     ingest(&client, "wide", time_ns, &wide).await?;
     for (service, expected) in [("workers", 3), ("wide", 20_000)] {
-        let sum = flame_sum(&flame(&client, &format!(r#"{{service_name="{service}"}}"#), Range::around_now()).await?);
+        let sum = tree_total(
+            &query_cpu_tree(&client, &format!(r#"{{service_name="{service}"}}"#), TimeRange::around_now()).await?,
+        );
         ensure!(sum == expected, "{service}: {sum}");
     }
     Ok(())
@@ -89,9 +94,9 @@ async fn only_the_compiler_sees_type_arguments() -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", "s"), ("pyroscope_spy", "gospy")];
     push(&server.client(), &push_request(&labels, vec![(profile.gzip(), "")])).await??;
     for _ in ["head", "block"] {
-        let tree = flame(&server.client(), "{}", Range::around_now()).await?;
+        let tree = query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?;
         ensure!(tree.keys().eq(["main", "main;Mix"]), "{tree:?}");
-        let Range { start_ms, end_ms } = Range::around_now();
+        let TimeRange { start_ms, end_ms } = TimeRange::around_now();
         for (selector, is_pgo) in [(json!({"goPgo": {"keepLocations": 5}}), true), (json!({}), false)] {
             let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": start_ms, "end": end_ms, "stackTraceSelector": selector});
             let (_, merged) = server.client().json("querier.v1.QuerierService/SelectMergeProfile", &request).await?;
@@ -112,15 +117,15 @@ async fn a_range_is_cut_with_a_word_and_refused_only_for_its_work() -> anyhow::R
     push_cpu(&server.client(), "small", "a 1", now - 29 * DAY_NS).await?;
     push_cpu(&server.client(), "large", "a 1\nb 1\nc 1", now - DAY_NS).await?;
     server.flush().await?;
-    let days = |days: i64| Range { start_ms: (now - days * DAY_NS) / 1_000_000, end_ms: now / 1_000_000 + 60_000 };
-    ensure!(flame_sum(&flame(&server.client(), r#"{service_name="small"}"#, days(90)).await?) == 1);
-    let refusal = flame(&server.client(), "{}", days(30)).await.err().context("a refusal")?;
+    let days = |days: i64| TimeRange { start_ms: (now - days * DAY_NS) / 1_000_000, end_ms: now / 1_000_000 + 60_000 };
+    ensure!(tree_total(&query_cpu_tree(&server.client(), r#"{service_name="small"}"#, days(90)).await?) == 1);
+    let refusal = query_cpu_tree(&server.client(), "{}", days(30)).await.err().context("a refusal")?;
     ensure!(format!("{refusal:#}").contains("about 4 samples"), "{refusal:#}");
 
     let http = reqwest::Client::builder().no_proxy().build()?;
     let url = server.url();
     for (length, is_cut) in [(30, false), (31, true)] {
-        let Range { start_ms, end_ms } = days(length);
+        let TimeRange { start_ms, end_ms } = days(length);
         let rpc = json!({"profileTypeID": CPU, "labelSelector": r#"{service_name="small"}"#, "start": start_ms, "end": end_ms});
         let promql = format!("query=sum_over_time(flamelake_profile_value[{length}d])");
         for request in [

@@ -1,7 +1,7 @@
 //! `POST /ingest`: every format gives the same flame graph. Invalid input is reported, counted and not stored.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame_of, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_tree, tree_total};
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -40,8 +40,8 @@ async fn every_format_is_the_same_flame_graph() -> anyhow::Result<()> {
         let (status, answer) = post(&server, &query, content_type, body.to_vec()).await?;
         ensure!((status, answer.as_str()) == (200, ""), "{service}: {status} {answer}");
         let selector = format!("{{service_name=\"{service}\",env=\"x\"}}");
-        let tree = flame_of(&server.client(), CPU, &selector, Range::around_now()).await?;
-        ensure!(flame_sum(&tree) == 30_000_000, "{service}: {tree:?}");
+        let tree = query_tree(&server.client(), CPU, &selector, TimeRange::around_now()).await?;
+        ensure!(tree_total(&tree) == 30_000_000, "{service}: {tree:?}");
     }
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
@@ -58,8 +58,8 @@ async fn a_pprof_comes_raw_or_in_a_form() -> anyhow::Result<()> {
         let (status, answer) = post(&server, &format!("/ingest?name={service}{format}"), content_type, body).await?;
         ensure!(status == 200, "{service}: {status} {answer}");
         let selector = format!("{{service_name=\"{service}\"}}");
-        let tree = flame_of(&server.client(), CPU, &selector, Range::around_now()).await?;
-        ensure!(flame_sum(&tree) > 0, "{service}: {tree:?}");
+        let tree = query_tree(&server.client(), CPU, &selector, TimeRange::around_now()).await?;
+        ensure!(tree_total(&tree) > 0, "{service}: {tree:?}");
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ async fn what_is_wrong_is_told_and_counted() -> anyhow::Result<()> {
         let (status, answer) = post(&server, "/ingest?name=a", content_type, body).await?;
         ensure!(status == 200, "nothing to store is no error: {status} {answer}");
     }
-    let tree = flame_of(&server.client(), CPU, "{}", Range::around_now()).await?;
+    let tree = query_tree(&server.client(), CPU, "{}", TimeRange::around_now()).await?;
     ensure!(tree.is_empty(), "something was stored: {tree:?}");
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
@@ -110,7 +110,7 @@ async fn what_is_wrong_is_told_and_counted() -> anyhow::Result<()> {
 #[tokio::test]
 async fn what_the_node_sdk_sends_is_taken() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("what_the_node_sdk_sends_is_taken") else { return Ok(()) };
-    let server = Server::start(ServerOptions::new().golden()).await?;
+    let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     for kind in ["wall", "heap"] {
         let file = |end: &str| shared.join(format!("corpus/captures/nodejs-0.6.4-ingest-pprof-{kind}.{end}"));
         let request: serde_json::Value = serde_json::from_slice(&std::fs::read(file("json"))?)?;

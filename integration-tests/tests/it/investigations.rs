@@ -252,7 +252,7 @@ async fn investigate(complaint: Complaint, assistant: &mut Assistant) -> anyhow:
 
 #[tokio::test]
 async fn ten_investigations_end_at_the_planted_function() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     fill(&server.client()).await?;
     for complaint in [
         TheBillGrew,
@@ -280,7 +280,7 @@ async fn ten_investigations_end_at_the_planted_function() -> anyhow::Result<()> 
 #[tokio::test]
 async fn every_tool_reads_one_core_in_a_week_and_in_a_month() -> anyhow::Result<()> {
     const DAY: i64 = 24 * 60 * MINUTE;
-    let server = Server::start(ServerOptions::new().fast_pushes().flag("validation.reject-older-than=0")).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits().flag("validation.reject-older-than=0")).await?;
     let now = now_ns();
     let profile =
         |time| ProfileBuilder::cpu().duration_ns(10 * SECOND).time_ns(time).stack("main;work", &[10 * SECOND]);

@@ -1,8 +1,8 @@
-//! Promise P4: no response to one tenant contains any data of another, whatever the request.
+//! Tests promise P4 of `ARCHITECTURE.md`: no response to one tenant contains any data of another, whatever the request.
 
 use anyhow::ensure;
 use flamelake_api::METHODS;
-use flamelake_integration_tests::answers::{CPU, Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request};
 use serde_json::json;
@@ -58,14 +58,14 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
         let labels = [("__name__", "process_cpu"), ("service_name", service.as_str()), ("b\u{7f}ad", word)];
         ensure!(push(client, &push_request(&labels, vec![(cpu_profile("main 1", 1), "")])).await?.is_err());
         let discarded = client.get_text("/api/v1/discarded").await?;
-        // Once in the list, and once in its summary.
+        // The service must appear exactly twice: once in the list of discarded profiles, and once in that list's summary.
         ensure!(discarded.matches(&service).count() == 2 && discarded.matches("reason").count() == 2, "{discarded}");
     }
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let mut answered = 0;
     let mut own = 0;
     for method in METHODS {
-        // This has every field that any method needs. The other methods ignore or reject the extra fields.
+        // This request has every field that any method needs. Each method ignores or rejects the fields that it does not know.
         let all = json!({
             "profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 1000,
             "groupBy": ["service_name", "pod"], "step": 15, "name": "service_name", "matchers": ["{}"], "labelNames": ["pod"],
@@ -98,7 +98,7 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
     ensure!(b.json("settings.v1.SettingsService/Set", &set).await?.0 == 200);
     ensure!(!settings(a.clone()).await?.1.to_string().contains(SECRET));
     ensure!(settings(b.clone()).await?.1["settings"][0]["value"] == SECRET);
-    ensure!(flame_sum(&flame(&b, "{}", range).await?) == 14);
+    ensure!(tree_total(&query_cpu_tree(&b, "{}", range).await?) == 14);
     Ok(())
 }
 
@@ -117,7 +117,7 @@ async fn hostile_tenant_names_are_refused() -> anyhow::Result<()> {
         let (status, _) = client.json("querier.v1.QuerierService/ProfileTypes", &json!({})).await.unwrap_or_default();
         ensure!(status != 200, "tenant {name:?} may ask");
     }
-    // `a|b` can query both tenants, but cannot push.
+    // A request with the tenant header `a|b` can query both tenants, but cannot push.
     let request = push_request(
         &[("__name__", "process_cpu"), ("service_name", "s")],
         vec![(cpu_profile("main 1", now_ns()), "")],
@@ -127,11 +127,11 @@ async fn hostile_tenant_names_are_refused() -> anyhow::Result<()> {
         push(&server.tenant(tenant), &request).await??;
     }
     server.flush().await?;
-    let mut folders: Vec<_> = std::fs::read_dir(server.data().join("tenants"))?
+    let mut folders: Vec<_> = std::fs::read_dir(server.data_folder().join("tenants"))?
         .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
         .collect::<std::io::Result<_>>()?;
     folders.sort();
     ensure!(folders == ["a", "b"], "{folders:?}");
-    ensure!(flame_sum(&flame(&server.tenant("a|b"), "{}", Range::around_now()).await?) == 2);
+    ensure!(tree_total(&query_cpu_tree(&server.tenant("a|b"), "{}", TimeRange::around_now()).await?) == 2);
     Ok(())
 }

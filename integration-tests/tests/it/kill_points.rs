@@ -1,11 +1,11 @@
-//! Promises P1 and P2 at the worst moments: the process dies just before or just after a chosen write, during a flush, a catalog commit, a
-//! log write or startup.
+//! Tests promises P1 and P2 of `ARCHITECTURE.md` at the worst moments: the process dies just before or just after a chosen write, during a
+//! flush, a catalog commit, a log write or startup.
 #![expect(clippy::print_stdout, reason = "which points were met is what a reader of the test wants to see")]
 
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
@@ -34,9 +34,9 @@ const FLUSH: [&str; 10] = [
 async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow::Result<()> {
     let mut rng = seeded_rng(who);
     let quick = ["ingester.flush-interval=200ms", "ingester.retain-after-commit=1s", "catalog.checkpoint-every=2"];
-    let options = ServerOptions::new().fast_pushes().flags(quick).flags(flags.iter().copied());
+    let options = ServerOptions::new().high_rate_limits().flags(quick).flags(flags.iter().copied());
     let mut server = Server::start(options).await?;
-    let pushers = Pushers::start(&server, 3);
+    let pushers = BackgroundPushers::start(&server, 3);
     tokio::time::sleep(Duration::from_millis(500)).await;
     server.kill()?;
     let mut points: Vec<(&str, &str)> =
@@ -46,7 +46,7 @@ async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow
         let point = format!("{write} {fault} nth:{}", rng.random_range(1..=nth_max));
         println!("{point}");
         server.set_flags(&[format!("testing.storage-faults={point}")]);
-        let status = server.launch_until_death(DEAD_WITHIN).await?;
+        let status = server.launch_and_wait_for_exit(DEAD_WITHIN).await?;
         ensure!(status.code().is_none(), "{point}: ended with {status}");
         if rng.random_range(0..4) == 0 {
             server.set_flags(&[]);
@@ -58,11 +58,11 @@ async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow
     server.set_flags(&[]);
     server.launch().await?;
     let ledger = pushers.stop().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.flush().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.restart().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     let logged_errors = server.logged_errors();
     ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
@@ -88,13 +88,13 @@ async fn a_delete_ends_after_a_kill_amid_a_write() -> anyhow::Result<()> {
     push_cpu(&server.client(), "secret", "main;secret 1", now_ns()).await?;
     server.flush().await?;
     server.kill()?;
-    let blocks = server.data().join("tenants/anonymous/blocks");
+    let blocks = server.data_folder().join("tenants/anonymous/blocks");
     let live = std::fs::read_dir(&blocks)?.next().context("a block")??.path();
     // Simulate the leftovers of a flush, of a merge that had just started, and of a commit.
     let begun = blocks.join("01ARZ3NDEKTSV4RRFFQ69G5FAV");
     std::fs::create_dir(&begun)?;
     std::fs::create_dir(blocks.join("01ARZ3NDEKTSV4RRFFQ69G5FAW"))?;
-    let commit = server.data().join("tenants/anonymous/catalog/00000000000000000009.json#7");
+    let commit = server.data_folder().join("tenants/anonymous/catalog/00000000000000000009.json#7");
     let unfinished = [live.join("samples.parquet#1"), begun.join("series.parquet#2"), commit];
     for file in &unfinished {
         std::fs::write(file, "half of it")?;
@@ -103,7 +103,7 @@ async fn a_delete_ends_after_a_kill_amid_a_write() -> anyhow::Result<()> {
     ensure!(unfinished.iter().all(|file| !file.exists()), "unfinished files are left");
     let client = server.client();
     let id = delete::delete(&client, r#"{service_name="secret"}"#).await?;
-    let receipt = delete::receipt(&client, &id).await?;
+    let receipt = delete::wait_for_receipt(&client, &id).await?;
     ensure!(receipt["profiles"] == 1, "{receipt}");
     Ok(())
 }

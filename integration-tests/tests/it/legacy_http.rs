@@ -1,7 +1,7 @@
 //! The HTTP routes that older clients use return the same results as the RPC methods, from the head and from blocks.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request};
 use flamelake_testkit::ProfileBuilder;
@@ -91,7 +91,7 @@ async fn heatmaps_and_stats_over_head_and_blocks() -> anyhow::Result<()> {
         "dataIngested": true, "oldestProfileTime": ms(start), "newestProfileTime": ms(start + 70 * second),
     });
     ensure!(stats == expected, "{stats}");
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let question = |kind: &str, exemplars: &str| {
         json!({
             "profileTypeID": CPU, "labelSelector": "{service_name=\"dots\",}", "groupBy": ["pod"], "step": 60,

@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{CPU, Range, flame_of};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_tree};
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::{SkipKind, skip, tools};
 use serde_json::json;
@@ -79,7 +79,7 @@ impl Sender {
         let mut last = (0, 0);
         let selector = format!(r#"{{service_name="{service}", region="eu"}}"#);
         while self.begun.elapsed() < Duration::from_secs(SECONDS_MAX) {
-            let tree = flame_of(&server.client(), kind, &selector, Range::around_now()).await?;
+            let tree = query_tree(&server.client(), kind, &selector, TimeRange::around_now()).await?;
             let has = |path: &str| path.split(';').any(|frame| frame.contains(function));
             let own: i64 = tree.iter().filter(|(path, _)| has(path)).map(|(_, (_, own))| own).sum();
             last = (own, tree.values().map(|(_, own)| own).sum());
@@ -112,7 +112,8 @@ fn clients_dir() -> anyhow::Result<PathBuf> {
     Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }
 
-/// Whether `program` runs and `sdk` exists, which `make test` installs with `installer`. If not, reports a skip.
+/// Returns whether `program` can be run and the SDK at `sdk` exists, and otherwise reports a skip. `make test` installs the SDK with
+/// `installer`.
 fn has_sdk(who: &str, program: &str, installer: &str, sdk: &Path) -> bool {
     if tools::program(who, program, &["--version"]).is_none() {
         return false;
@@ -265,7 +266,7 @@ async fn opentelemetry_exports_in_every_layout() -> anyhow::Result<()> {
 
 /// Queries the total of the samples that belong to a span.
 async fn total_of_span(server: &Server, selector: &str, span: &str) -> anyhow::Result<i64> {
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request = json!({
         "profileTypeID": CPU, "labelSelector": selector, "spanSelector": [span], "start": start_ms, "end": end_ms,
     });

@@ -1,5 +1,5 @@
-//! When one of two processes dies, hangs or is stopped, no query fails and every result is complete, because the other process reads its
-//! log from the bucket.
+//! When one of two processes dies, hangs or is stopped, no query fails and every result is complete. The surviving process reads the lost
+//! process's write-ahead log from the bucket.
 //!
 //! Set `FLAMELAKE_PUSH_SECONDS=60` to push for longer beforehand, which makes the log longer. `scripts/drill/lost-ingester.py` measures how
 //! long the queries take.
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use flamelake_integration_tests::ServerOptions;
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::ledger::Pushers;
+use flamelake_integration_tests::ledger::BackgroundPushers;
 
 /// Simulates the latency of a remote object store, with the default flush interval of a log in a bucket.
 const FLAGS: [&str; 2] = ["testing.storage-faults=any * delay:25ms", "log.flush-interval=250ms"];
@@ -40,7 +40,7 @@ async fn run(who: &str, failure: Failure, recovery: Recovery) -> anyhow::Result<
     let Some(mut cluster) = Cluster::start(who, options, &processes).await? else {
         return Ok(());
     };
-    let pushers = Pushers::start_on(&[cluster.client("a"), cluster.client("b")], 0);
+    let pushers = BackgroundPushers::start_on(&[cluster.client("a"), cluster.client("b")], 0);
     let seconds = std::env::var("FLAMELAKE_PUSH_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(5);
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     let mut stopping = None;
@@ -77,7 +77,7 @@ async fn run(who: &str, failure: Failure, recovery: Recovery) -> anyhow::Result<
     if matches!(failure, Failure::Paused) {
         cluster.server("a").resume()?;
     }
-    pushers.stop().await?.verify_at_rest(&client).await
+    pushers.stop().await?.verify_with_time_series(&client).await
 }
 
 #[tokio::test]

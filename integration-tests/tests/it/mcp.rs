@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu};
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
@@ -107,7 +107,7 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
     // Repeat over stdio with `flamelake mcp`, which reads the token from a file so that the assistant never sees it.
     let token_file = folder.path().join("token");
     std::fs::write(&token_file, &query_a)?;
-    let binary = binary()?;
+    let binary = binary_path()?;
     let url = server.url();
     let program = binary.to_string_lossy();
     let token_file = token_file.to_string_lossy();
@@ -136,7 +136,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
         ["find_hotspots", {"service": "after.pb"}],
         ["compare", {"service": "after.pb", "against": "service_name=\"before.pb\""}],
     ]);
-    let binary = binary()?;
+    let binary = binary_path()?;
     let program = binary.to_string_lossy();
     let words = [&*program, "mcp", &before, &after];
     let found = parse_output(&assistant(&python, "auto", json!({}), &words, calls).await?)?;

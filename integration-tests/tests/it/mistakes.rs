@@ -1,24 +1,24 @@
-//! Promise P9 with real processes: an operator's mistake destroys no data. The tests simulate the passing of days by shifting the wall
-//! clock.
+//! Tests promise P9 of `ARCHITECTURE.md` with real processes: an operator's mistake destroys no data. The tests simulate the passing of
+//! days by shifting the wall clock.
 
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
-use flamelake_integration_tests::faults::files;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, until};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
+use flamelake_integration_tests::faults::list_files;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::{seeded_rng, tools};
 use rand::Rng as _;
 
 use crate::admin::admin;
-use crate::delete::{delete, receipt};
+use crate::delete::{delete, wait_for_receipt};
 
 const DAY_S: i64 = 86_400;
 const DAY_NS: i64 = DAY_S * 1_000_000_000;
 
 fn options() -> ServerOptions {
-    ServerOptions::new().fast_pushes().flags([
+    ServerOptions::new().high_rate_limits().flags([
         "validation.reject-older-than=0",
         "querier.max-query-lookback=0",
         "querier.max-query-length=0",
@@ -36,6 +36,7 @@ pub(crate) struct ShiftedClock {
 }
 
 impl ShiftedClock {
+    /// Creates a clock that is not shifted yet. If libfaketime is not installed, reports a skip and returns `None`.
     pub(crate) fn new(who: &str) -> anyhow::Result<Option<Self>> {
         let Some(library) = tools::faketime(who) else { return Ok(None) };
         let clock = Self { folder: tempfile::tempdir()?, library };
@@ -43,6 +44,7 @@ impl ShiftedClock {
         Ok(Some(clock))
     }
 
+    /// Returns options for a server that reads its wall clock from this clock.
     pub(crate) fn options(&self) -> ServerOptions {
         options()
             .env("LD_PRELOAD", &self.library)
@@ -52,6 +54,7 @@ impl ShiftedClock {
             .env("NO_FAKE_STAT", "1")
     }
 
+    /// Sets the clock to `days` days after the test's own time, or before it if `days` is negative.
     pub(crate) fn shift(&self, days: i64) -> anyhow::Result<()> {
         let new = self.folder.path().join("new");
         let file = self.folder.path().join("clock");
@@ -64,15 +67,15 @@ impl ShiftedClock {
 async fn wait_for_cleanup(server: &Server) -> anyhow::Result<()> {
     let rounds = async || server.metric("flamelake_compactor_cleanups_total").await;
     let before = rounds().await?;
-    until("two cleanups", async || Ok(rounds().await? >= before + 2.0)).await
+    wait_until("two cleanups", async || Ok(rounds().await? >= before + 2.0)).await
 }
 
 async fn total(server: &Server) -> anyhow::Result<i64> {
-    let range = Range { start_ms: (now_ns() - 400 * DAY_NS) / 1_000_000, end_ms: now_ns() / 1_000_000 };
-    Ok(flame_sum(&flame(&server.client(), "{}", range).await?))
+    let range = TimeRange { start_ms: (now_ns() - 400 * DAY_NS) / 1_000_000, end_ms: now_ns() / 1_000_000 };
+    Ok(tree_total(&query_cpu_tree(&server.client(), "{}", range).await?))
 }
 
-/// Creates one block with one profile for each of these ages, in days.
+/// Creates one block per age, each with a single profile that is that many days old.
 async fn fill(server: &Server, ages: impl IntoIterator<Item = i64>) -> anyhow::Result<()> {
     for age in ages {
         push_cpu(&server.client(), "shop", "main;work 1", now_ns() - age * DAY_NS).await?;
@@ -82,7 +85,7 @@ async fn fill(server: &Server, ages: impl IntoIterator<Item = i64>) -> anyhow::R
 }
 
 fn tenant_folder(server: &Server, name: &str) -> PathBuf {
-    server.data().join("tenants/anonymous").join(name)
+    server.data_folder().join("tenants/anonymous").join(name)
 }
 
 fn blocks(server: &Server) -> anyhow::Result<usize> {
@@ -104,7 +107,7 @@ async fn several_days_old(clock: &ShiftedClock, checkpoint_every: u32) -> anyhow
             push_cpu(&server.client(), "shop", "main;work 1", noon_ns + second * 1_000_000_000).await?;
             server.flush().await?;
         }
-        until("a merge", async || Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)).await?;
+        wait_until("a merge", async || Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)).await?;
         wait_for_cleanup(&server).await?;
         server.stop().await?;
     }
@@ -117,7 +120,7 @@ async fn whatever_is_lost_of_an_old_catalog_no_profile_is() -> anyhow::Result<()
     let Some(clock) = ShiftedClock::new("whatever_is_lost_of_an_old_catalog")? else { return Ok(()) };
     for loss in ["all", "the checkpoints and the commits before them", "an old commit is cut", "the end"] {
         let mut server = several_days_old(&clock, if loss.contains("checkpoints") { 4 } else { 64 }).await?;
-        let objects = files(&tenant_folder(&server, "catalog"))?;
+        let objects = list_files(&tenant_folder(&server, "catalog"))?;
         let last = objects.last().and_then(|path| path.file_name()).context("an object")?;
         match loss {
             "all" => fs::remove_dir_all(tenant_folder(&server, "catalog"))?,
@@ -160,7 +163,7 @@ async fn a_mistyped_retention_hides_and_alerts_and_is_undone() -> anyhow::Result
     server.set_flags(&flags.map(str::to_owned));
     server.restart().await?;
     let destroyed = async || server.metric("flamelake_catalog_destroyed_blocks_total").await;
-    until("three blocks are destroyed", async || Ok(destroyed().await? == 3.0)).await?;
+    wait_until("three blocks are destroyed", async || Ok(destroyed().await? == 3.0)).await?;
     wait_for_cleanup(&server).await?;
     let lines =
         server.log().lines().filter(|line| line.contains("block destroyed") && line.contains("expired")).count();
@@ -174,13 +177,16 @@ async fn jumps_of_the_clock_do_not_shorten_the_grace() -> anyhow::Result<()> {
     let mut server = Server::start(clock.options()).await?;
     fill(&server, 1..=5).await?;
     clock.shift(365)?;
-    until("all has expired", async || Ok(server.metric("flamelake_compactor_sudden_expiry_tenants").await? == 1.0))
-        .await?;
+    wait_until(
+        "all has expired",
+        async || Ok(server.metric("flamelake_compactor_sudden_expiry_tenants").await? == 1.0),
+    )
+    .await?;
     clock.shift(730)?;
     server.restart().await?;
     wait_for_cleanup(&server).await?;
     clock.shift(0)?;
-    until("the rows are back", async || Ok(total(&server).await? == 5)).await?;
+    wait_until("the rows are back", async || Ok(total(&server).await? == 5)).await?;
     ensure!(blocks(&server)? == 5);
     Ok(())
 }
@@ -195,7 +201,7 @@ async fn an_empty_file_of_limits_keeps_the_last_good_one() -> anyhow::Result<()>
     fill(&server, [5, 100, 300]).await?;
     fs::write(&file, "")?;
     let is_broken = async || Ok(server.client().get_text("/metrics").await?.contains(r#"file_good{file="limits"} 0"#));
-    until("the file counts as broken", is_broken).await?;
+    wait_until("the file counts as broken", is_broken).await?;
     wait_for_cleanup(&server).await?;
     ensure!(total(&server).await? == 3);
     Ok(())
@@ -210,7 +216,7 @@ async fn a_delete_survives_a_rebuild_and_empty_folders_do_not_hold_it_up() -> an
     }
     let id = delete(&server.client(), r#"{service_name="secret"}"#).await?;
     let status = async || server.client().get_text(&format!("/api/v1/delete/{id}")).await;
-    until("the delete is purging", async || Ok(status().await?.contains("purging"))).await?;
+    wait_until("the delete is purging", async || Ok(status().await?.contains("purging"))).await?;
     // After a kill, the log still contains the deleted profile.
     server.kill()?;
     fs::remove_dir_all(tenant_folder(&server, "catalog"))?;
@@ -220,7 +226,7 @@ async fn a_delete_survives_a_rebuild_and_empty_folders_do_not_hold_it_up() -> an
     server.launch().await?;
     fs::create_dir(tenant_folder(&server, "blocks/01ARZ3NDEKTSV4RRFFQ69G5FAV"))?;
     ensure!(total(&server).await? == 100);
-    receipt(&server.client(), &id).await?;
+    wait_for_receipt(&server.client(), &id).await?;
     ensure!((total(&server).await?, blocks(&server)?) == (100, 1));
     Ok(())
 }
@@ -243,17 +249,19 @@ async fn a_full_disk_is_freed_by_a_delete_and_by_a_shorter_retention() -> anyhow
     fill_up(&server, "unwanted", 10).await?;
     let refusal = fill_up(&server, "shop", 1000).await?.context("a refusal")?;
     ensure!(refusal.contains("free some space"), "{refusal}");
-    receipt(&server.client(), &delete(&server.client(), r#"{service_name="unwanted"}"#).await?).await?;
-    // A merge can use the freed space until its sources are deleted.
-    until("pushes work", async || Ok(push_cpu(&server.client(), "shop", "main 1", now_ns()).await.is_ok())).await?;
+    wait_for_receipt(&server.client(), &delete(&server.client(), r#"{service_name="unwanted"}"#).await?).await?;
+    // Retry the push, because a merge can occupy the freed space until its source blocks are deleted.
+    wait_until("pushes work", async || Ok(push_cpu(&server.client(), "shop", "main 1", now_ns()).await.is_ok()))
+        .await?;
 
     // Another program fills the reserve too, so that not even a commit fits on the disk.
     server.stop().await?;
-    crate::disk_full::fill(&server, "ballast")?;
+    crate::disk_full::fill_disk(&server, "ballast")?;
     server.set_flags(&["retention-period=2d".to_owned(), "catalog.delete-delay=2h".to_owned()]);
     server.launch().await?;
-    until("expired blocks are gone", async || Ok(blocks(&server)? == 1)).await?;
-    until("pushes work", async || Ok(push_cpu(&server.client(), "shop", "main 1", now_ns()).await.is_ok())).await?;
+    wait_until("expired blocks are gone", async || Ok(blocks(&server)? == 1)).await?;
+    wait_until("pushes work", async || Ok(push_cpu(&server.client(), "shop", "main 1", now_ns()).await.is_ok()))
+        .await?;
     ensure!(total(&server).await? == 2);
     Ok(())
 }

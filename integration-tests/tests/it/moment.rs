@@ -1,7 +1,7 @@
 //! Times are compared in milliseconds. A query for the millisecond of a profile finds it with every method, in memory and in a block.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{CPU, Range, flame};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
 use serde_json::{Value, json};
 
@@ -65,9 +65,9 @@ async fn a_profile_is_found_in_its_own_millisecond() -> anyhow::Result<()> {
             ensure!(missed.is_empty(), "in {place}, {}..{}: {missed:?}", start - at_ms, end - at_ms);
         }
         for range in
-            [Range { start_ms: at_ms + 1, end_ms: at_ms + 9 }, Range { start_ms: at_ms - 9, end_ms: at_ms - 1 }]
+            [TimeRange { start_ms: at_ms + 1, end_ms: at_ms + 9 }, TimeRange { start_ms: at_ms - 9, end_ms: at_ms - 1 }]
         {
-            let tree = flame(&client, SELECTOR, range).await?;
+            let tree = query_cpu_tree(&client, SELECTOR, range).await?;
             ensure!(tree.is_empty(), "in {place}, beside its millisecond: {tree:?}");
         }
         server.flush().await.context("flush")?;

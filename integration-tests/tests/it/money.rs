@@ -1,4 +1,5 @@
-//! Two cores cost $744.60 a year, whichever format brings them, and whichever share of them a sampling rule keeps.
+//! Tests that two CPU cores are reported to cost $744.60 a year, regardless of the profile format and of how many profiles a sampling rule
+//! drops.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
@@ -36,7 +37,7 @@ fn has_note(report: &Value, kind: &str) -> bool {
     rows(report, "notes").any(|note| note["kind"] == kind)
 }
 
-/// The total is right within 1 %, and the rows of each table add up to it.
+/// Checks that the total cost is within 1 % of `expected`, and that the rows of each table add up to the total.
 fn expect_cost(report: &Value, expected: f64) -> anyhow::Result<()> {
     let total = cost(&report["total"]);
     ensure!((total / expected - 1.0).abs() < 0.01, "{total} is not {expected}: {report}");
@@ -59,7 +60,8 @@ async fn push_one_core(client: &Client, labels: &[(&str, &str)], start: i64, cou
     Ok(push(client, &push_request(&labels, (0..count).map(profile).collect())).await??)
 }
 
-/// Pushes a real flight recording again and again. Its chunks are changed to last half as long as its samples, which makes two cores.
+/// Pushes a real JFR recording four times. The recording's duration is rewritten to half of its CPU time, so that it represents two busy
+/// cores.
 async fn push_jfr(client: &Client, start: i64) -> anyhow::Result<()> {
     let folder = flamelake_testkit::package_dir().join("testdata/profiles");
     let expected: Value = serde_json::from_slice(&std::fs::read(folder.join("expected.json"))?)?;
@@ -76,7 +78,7 @@ async fn push_jfr(client: &Client, start: i64) -> anyhow::Result<()> {
     for (number, at) in (0..).zip(chunks) {
         recording[at + 32..at + 48].copy_from_slice(&[start + number * each, each].map(i64::to_be_bytes).concat());
     }
-    // As if it were scraped once a minute.
+    // Push the recording once a minute, as a scraper would.
     for from in (0..4).map(|minute| start + minute * 60 * SECOND) {
         let path = format!("/ingest?name=jfr&format=jfr&from={from}&until={}", from + length);
         let (status, _, body) = client.post(&path, &[], recording.clone()).await?;

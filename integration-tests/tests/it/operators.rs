@@ -1,13 +1,13 @@
-//! Plays random sequences of an operator's actions on a real server with the real commands, and compares it with a model after each.
+//! A model-based test. It runs random sequences of operator actions, called stories, against a real server with the real commands. After
+//! each action, it compares the server with a model of the expected state.
 //!
-//! `model` says what should happen, `story` draws the actions, `actions` and `copies` carry them out, and `checks` compares. Each action
-//! can be interrupted and repeated. Two laws hold after each of them:
+//! `model` computes the expected state, `story` generates the actions, `actions` and `copies` execute them, and `checks` compares. Each
+//! action can be interrupted and repeated. Two rules must hold after each action:
 //!
-//! - A command that ends with 0 has done what it has printed. Its counts are compared with the model, and so is the server.
-//! - No action for one tenant changes anything of another. `neighbours` looks at what the model does not have.
+//! - A command that exits with 0 has done what it printed. Its counts and the server's state must both match the model.
+//! - An action for one tenant does not change any other tenant. `neighbours` checks the state that the model does not track.
 //!
-//! A failure prints its story.
-//! `FLAMELAKE_SEED` is the seed of the first story, and `FLAMELAKE_STORIES` their number.
+//! A failing story prints its actions. `FLAMELAKE_SEED` sets the seed of the first story, and `FLAMELAKE_STORIES` the number of stories.
 
 mod model;
 mod story;
@@ -23,18 +23,18 @@ use futures::{StreamExt as _, stream};
 
 use self::installation::Installation;
 use self::model::Model;
-use self::story::Story;
+use self::story::StepGenerator;
 
 const STEPS: usize = 40;
-/// Stories mostly wait for the rounds of their compactor.
+/// How many action sequences run concurrently. They spend most of their time waiting for the compactor, so they need little CPU.
 const STORIES_AT_ONCE: usize = 3;
 
 async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
-    let mut story = Story::new(seed);
+    let mut story = StepGenerator::new(seed);
     let mut model = Model::default();
     let mut installation = Installation::start().await?;
     for _ in 0..STEPS {
-        let step = story.draw(&model);
+        let step = story.next_step(&model);
         played.push(format!("{step:?}"));
         let before = installation.observe_neighbour(&step.action, &model.live).await?;
         installation.play(&step, &mut model).await?;

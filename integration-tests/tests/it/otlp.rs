@@ -1,8 +1,8 @@
 //! OTLP profiles are accepted over gRPC and over HTTP with protobuf or JSON, and can be queried like any other profile.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
-use flamelake_integration_tests::client::Answer;
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
+use flamelake_integration_tests::client::RpcResult;
 use flamelake_integration_tests::{Protocol, Server, ServerOptions};
 use prost::Message;
 use serde_json::{Value, json};
@@ -81,7 +81,7 @@ fn export_json(service: &str) -> Value {
 async fn every_way_of_sending_is_found() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     let client = server.tenant("otlp");
-    let sent: Answer<Nothing> = client.call(Protocol::Grpc, EXPORT, &export("grpc")).await;
+    let sent: RpcResult<Nothing> = client.call(Protocol::Grpc, EXPORT, &export("grpc")).await;
     sent.context("gRPC")??;
     for (service, path, content_type) in [
         ("binary", "/v1development/profiles", "application/x-protobuf"),
@@ -96,7 +96,7 @@ async fn every_way_of_sending_is_found() -> anyhow::Result<()> {
         client.post("/v1development/profiles", &[("content-type", "application/json")], body).await?;
     ensure!(status == 200, "JSON: {status} {}", String::from_utf8_lossy(&body));
     for service in ["grpc", "binary", "prefixed", "json"] {
-        let tree = flame(&client, &format!("{{service_name=\"{service}\"}}"), Range::around_now()).await?;
+        let tree = query_cpu_tree(&client, &format!("{{service_name=\"{service}\"}}"), TimeRange::around_now()).await?;
         ensure!(tree.get("main;work") == Some(&(20, 20)), "{service}: {tree:?}");
     }
     let headers = [("content-type", "application/x-protobuf")];
@@ -125,7 +125,7 @@ async fn what_can_never_be_stored_is_counted_and_the_rest_is_stored() -> anyhow:
     ensure!((status, &answer["partialSuccess"]["rejectedProfiles"]) == (200, &json!("1")), "{status} {answer}");
     let why = answer["partialSuccess"]["errorMessage"].as_str().unwrap_or_default();
     ensure!(why.contains("series 1"), "{answer}");
-    let tree = flame(&client, "{service_name=\"good\"}", Range::around_now()).await?;
+    let tree = query_cpu_tree(&client, "{service_name=\"good\"}", TimeRange::around_now()).await?;
     ensure!(tree.get("main;work") == Some(&(20, 20)), "{tree:?}");
     request["resourceProfiles"] = json!([bad]);
     let (status, kind, body) = client.post("/v1development/profiles", &json, request.to_string().into_bytes()).await?;
@@ -148,7 +148,7 @@ async fn a_request_says_its_version_or_none() -> anyhow::Result<()> {
         ensure!(status == expected, "{versions:?}: {status} {text}");
         ensure!(status == 200 || text.contains("OTLP-Profiles-Development-Version"), "{versions:?}: {text}");
     }
-    let tree = flame(&client, "{service_name=\"said\"}", Range::around_now()).await?;
+    let tree = query_cpu_tree(&client, "{service_name=\"said\"}", TimeRange::around_now()).await?;
     ensure!(tree.get("main;work") == Some(&(20, 20)), "{tree:?}");
     Ok(())
 }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flamelake_api::google::v1::Profile;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use prost::Message as _;
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ async fn server() -> anyhow::Result<Server> {
 }
 
 fn select(service: &str, max_nodes: i64, format: &str) -> Value {
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     json!({
         "profileTypeID": CPU, "labelSelector": format!("{{service_name=\"{service}\"}}"),
         "start": range.start_ms, "end": range.end_ms, "maxNodes": max_nodes, "format": format,

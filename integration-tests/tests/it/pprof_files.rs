@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
-use flamelake_integration_tests::answers::{CPU, Range, flame, flame_of, flame_sum};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree, query_tree, tree_total};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_request};
 use flamelake_testkit::ProfileBuilder;
@@ -19,7 +19,7 @@ async fn store(server: &Server, service: &str, name: &str, pprof: Vec<u8>) -> an
 
 /// Queries a merged pprof in the same way as `flamelake query pprof` and the web UI.
 async fn file(server: &Server, service: &str) -> anyhow::Result<Profile> {
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request = SelectMergeStacktracesRequest {
         profile_type_id: CPU.to_owned(),
         label_selector: format!("{{service_name={service:?}}}"),
@@ -63,9 +63,9 @@ async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()>
     store(&server, "mixed", "process_cpu", mixed.folded("@0x1100;main;@0x1200 5").gzip()).await?;
     for place in ["head", "block"] {
         let client = server.client();
-        let tree = flame(&client, r#"{service_name="native"}"#, Range::around_now()).await?;
+        let tree = query_cpu_tree(&client, r#"{service_name="native"}"#, TimeRange::around_now()).await?;
         ensure!(tree["shop!0x1100"] == (4, 1) && tree["shop!0x1100;shop!0x1200"] == (3, 3), "{place}: {tree:?}");
-        let tree = flame(&client, r#"{service_name="mixed"}"#, Range::around_now()).await?;
+        let tree = query_cpu_tree(&client, r#"{service_name="mixed"}"#, TimeRange::around_now()).await?;
         ensure!(tree.len() == 2 && tree["main;shop!0x1200"] == (5, 5), "{place}: {tree:?}");
         let file = file(&server, "native").await?;
         let has = |name: &str| file.string_table.iter().any(|text| text == name);
@@ -106,7 +106,8 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
                 continue;
             }
             let profile_type = of_kind(&server, &selector, kind).await?.with_context(|| format!("{name}: {kind}"))?;
-            let found = flame_sum(&flame_of(&server.client(), &profile_type, &selector, Range::around_now()).await?);
+            let found =
+                tree_total(&query_tree(&server.client(), &profile_type, &selector, TimeRange::around_now()).await?);
             ensure!(found == total.parse::<i64>()?, "{name}: {kind} is {found}, not {total}");
             seen += 1;
         }
@@ -117,7 +118,7 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
 
 /// Finds the id of the selected service's profile type whose sample type and unit are `kind`.
 async fn of_kind(server: &Server, selector: &str, kind: &str) -> anyhow::Result<Option<String>> {
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request = serde_json::json!({
         "matchers": [selector], "labelNames": ["__profile_type__"], "start": start_ms, "end": end_ms,
     });

@@ -47,7 +47,7 @@ async fn push_at(client: &Client, service: &str, pod: &str, times_ns: &[i64]) ->
     push_on(client, service, pod, "k8s.node", times_ns).await
 }
 
-/// Like `push_at`, but `node` is the name of the node label.
+/// Pushes the same profiles as `push_at`, with `node` as the name of the label that identifies the node.
 async fn push_on(client: &Client, service: &str, pod: &str, node: &str, times_ns: &[i64]) -> anyhow::Result<()> {
     for time_ns in times_ns {
         let labels = [("__name__", "process_cpu"), ("service_name", service), ("pod", pod), (node, "n1")];

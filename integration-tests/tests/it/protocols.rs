@@ -7,10 +7,10 @@ use flamelake_api::querier::v1::{
     SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{LabelValuesRequest, LabelValuesResponse};
-use flamelake_integration_tests::answers::{CPU, Range};
-use flamelake_integration_tests::client::Answer;
+use flamelake_integration_tests::answers::{CPU, TimeRange};
+use flamelake_integration_tests::client::RpcResult;
 use flamelake_integration_tests::{
-    Client, Protocol, Server, ServerOptions, cpu_profile, now_ns, push_request, tree_of,
+    Client, Protocol, Server, ServerOptions, cpu_profile, decode_flame_graph, now_ns, push_request,
 };
 use prost::Message;
 use serde::Serialize;
@@ -25,7 +25,7 @@ where
     let method = format!("querier.v1.QuerierService/{method}");
     let mut first: Option<Resp> = None;
     for protocol in Protocol::ALL {
-        let answer: Answer<Resp> = client.call(protocol, &method, request).await;
+        let answer: RpcResult<Resp> = client.call(protocol, &method, request).await;
         let answer = answer.with_context(|| format!("{method} over {protocol:?}"))??;
         if let Some(first) = &first {
             ensure!(*first == answer, "{method} over {protocol:?}: {answer:?}, over Connect JSON: {first:?}");
@@ -44,10 +44,10 @@ async fn pushes_and_queries_mean_the_same_over_every_protocol() -> anyhow::Resul
         let pod = format!("p{at}");
         let labels = [("__name__", "process_cpu"), ("service_name", "wire"), ("pod", pod.as_str())];
         let request = push_request(&labels, vec![(cpu_profile("main;a 1", now - at as i64), "")]);
-        let answer: Answer<PushResponse> = client.call(protocol, "push.v1.PusherService/Push", &request).await;
+        let answer: RpcResult<PushResponse> = client.call(protocol, "push.v1.PusherService/Push", &request).await;
         answer.with_context(|| format!("push over {protocol:?}"))??;
     }
-    let Range { start_ms: start, end_ms: end } = Range::around_now();
+    let TimeRange { start_ms: start, end_ms: end } = TimeRange::around_now();
     let types: ProfileTypesResponse =
         query_all_protocols(&client, "ProfileTypes", &ProfileTypesRequest { start, end }).await?;
     ensure!(types.profile_types.len() == 1 && types.profile_types[0].id == CPU, "{types:?}");
@@ -66,7 +66,7 @@ async fn pushes_and_queries_mean_the_same_over_every_protocol() -> anyhow::Resul
     };
     let stacks: SelectMergeStacktracesResponse =
         query_all_protocols(&client, "SelectMergeStacktraces", &stacks).await?;
-    let tree = tree_of(stacks.flamegraph.as_ref().context("a flame graph")?)?;
+    let tree = decode_flame_graph(stacks.flamegraph.as_ref().context("a flame graph")?)?;
     ensure!(tree["main;a"] == (Protocol::ALL.len() as i64, Protocol::ALL.len() as i64), "{tree:?}");
     let points = SelectSeriesRequest {
         profile_type_id: CPU.to_owned(),
@@ -88,14 +88,14 @@ async fn a_mistake_has_one_code_and_text_everywhere() -> anyhow::Result<()> {
     let push = "push.v1.PusherService/Push";
     let mut texts = Vec::new();
     for protocol in Protocol::ALL {
-        let answer: Answer<PushResponse> = server.tenant("t").call(protocol, push, &PushRequest::default()).await;
+        let answer: RpcResult<PushResponse> = server.tenant("t").call(protocol, push, &PushRequest::default()).await;
         let error = answer?.err().with_context(|| format!("{protocol:?} took an empty push"))?;
         ensure!(error.code == "invalid_argument", "{protocol:?}: {error}");
         texts.push(error.message);
-        let answer: Answer<PushResponse> = server.client().call(protocol, push, &PushRequest::default()).await;
+        let answer: RpcResult<PushResponse> = server.client().call(protocol, push, &PushRequest::default()).await;
         let error = answer?.err().with_context(|| format!("{protocol:?} took a push of nobody"))?;
         ensure!(error.code == "unauthenticated", "{protocol:?}: {error}");
-        let answer: Answer<PushResponse> = server.tenant("a|b").call(protocol, push, &PushRequest::default()).await;
+        let answer: RpcResult<PushResponse> = server.tenant("a|b").call(protocol, push, &PushRequest::default()).await;
         let error = answer?.err().with_context(|| format!("{protocol:?} took a push of two tenants"))?;
         ensure!(error.code == "unauthenticated", "{protocol:?}: {error}");
     }
@@ -109,13 +109,13 @@ async fn tenants_never_see_each_other_and_lists_see_all() -> anyhow::Result<()> 
     for (tenant, folded) in [("a", "main;a 1"), ("b", "main;b 2")] {
         let labels = [("__name__", "process_cpu"), ("service_name", "s")];
         let request = push_request(&labels, vec![(cpu_profile(folded, now_ns()), "")]);
-        let answer: Answer<PushResponse> =
+        let answer: RpcResult<PushResponse> =
             server.tenant(tenant).call(Protocol::ConnectProto, "push.v1.PusherService/Push", &request).await;
         answer??;
     }
     for (tenants, want) in [("a", "main main;a"), ("b", "main main;b"), ("b|a", "main main;a main;b"), ("c", "")] {
-        let range = Range::around_now();
-        let tree = flamelake_integration_tests::answers::flame(&server.tenant(tenants), "{}", range).await?;
+        let range = TimeRange::around_now();
+        let tree = flamelake_integration_tests::answers::query_cpu_tree(&server.tenant(tenants), "{}", range).await?;
         let got = tree.keys().map(String::as_str).collect::<Vec<_>>().join(" ");
         ensure!(got == want, "{tenants}: {got}");
     }

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server};
 use flamelake_testkit::{free_port, tools};
 use reqwest::Url;
@@ -78,8 +78,8 @@ async fn routes_work_below_a_path() -> anyhow::Result<()> {
             reqwest::Client::new().post(format!("{base}/ingest?name={prefix}&format=folded")).body("main;work 4\n");
         let answer = folded.send().await?;
         ensure!(answer.status() == 200, "{base}: {answer:?}");
-        let tree = flame(&client, &format!("{{service_name=\"{prefix}\"}}"), Range::around_now()).await?;
-        ensure!(flame_sum(&tree) > 0, "{base}: {tree:#?}");
+        let tree = query_cpu_tree(&client, &format!("{{service_name=\"{prefix}\"}}"), TimeRange::around_now()).await?;
+        ensure!(tree_total(&tree) > 0, "{base}: {tree:#?}");
         ensure!(client.get_text("/ready").await?.contains("ready"), "{base}");
         expect_web_ui(&base).await?;
     }
@@ -136,7 +136,7 @@ async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
     let curl = |path: &str| Command::new("curl").args(["-fsS", "--noproxy", "*", &format!("{url}{path}")]).output();
     ensure!(curl("/config")?.status.success());
     ensure!(String::from_utf8(curl("/metrics")?.stdout)?.contains("tenant=\"anonymous\""));
-    let ring = Command::new(server::binary()?).args(["ring", "--url", &url]).output()?;
+    let ring = Command::new(server::binary_path()?).args(["ring", "--url", &url]).output()?;
     ensure!(ring.status.success(), "{ring:?}");
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{CPU, Range, flame_of};
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_tree};
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::tools;
 
@@ -47,12 +47,12 @@ async fn what_curl_pulls_is_pushed() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let pipe = r#"set -o pipefail; curl -sSf "$0/debug/pprof/profile?seconds=1" | "$1" push - --url "$2" -l service_name=pulled"#;
     let mut command = Command::new("bash");
-    command.args(["-c", pipe, &url]).arg(binary()?).arg(server.url());
+    command.args(["-c", pipe, &url]).arg(binary_path()?).arg(server.url());
     let output = tokio::task::spawn_blocking(move || command.output()).await??;
     let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success() && said.contains("pprof"), "{said}");
 
-    let tree = flame_of(&server.client(), CPU, r#"{service_name="pulled"}"#, Range::around_now()).await?;
+    let tree = query_tree(&server.client(), CPU, r#"{service_name="pulled"}"#, TimeRange::around_now()).await?;
     let has = |path: &str| path.split(';').any(|frame| frame == "main.goPulledSpinHere");
     let spun: i64 = tree.iter().filter(|(path, _)| has(path)).map(|(_, (_, own))| own).sum();
     ensure!((SECOND_NS / 100..2 * SECOND_NS).contains(&spun), "one thread spins for the second: {spun} ns; {tree:?}");

@@ -1,14 +1,14 @@
-//! What a pushed value means: empty profiles count as zero, states are averaged, cumulative values are subtracted or reported, and an import
-//! keeps rates and averages.
+//! Tests how the server interprets pushed values. Empty profiles count as zero, and gauges such as heap size are averaged. Cumulative
+//! values are converted to differences or reported as cumulative. An import keeps rates and averages.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
-use crate::delete::{FLAGS, receipt};
+use crate::delete::{FLAGS, wait_for_receipt};
 
 const SECOND: i64 = 1_000_000_000;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -20,14 +20,14 @@ fn start() -> i64 {
     now_ns() / SECOND / 60 * 60 - 1200
 }
 
-/// Pushes profiles with the labels `NAME service pod`.
+/// Pushes profiles to one series. `series` holds the values of `__name__`, `service_name` and `pod`, separated by spaces.
 async fn send(client: &Client, series: &str, profiles: impl Iterator<Item = ProfileBuilder>) -> anyhow::Result<()> {
     let labels: Vec<_> = ["__name__", "service_name", "pod"].into_iter().zip(series.split(' ')).collect();
     let request = push_request(&labels, profiles.map(|profile| (profile.gzip(), "")).collect());
     Ok(push(client, &request).await??)
 }
 
-/// A CPU profile of `seconds` that uses `cores` whole cores.
+/// Builds a CPU profile that starts at `time`, lasts `seconds` and keeps `cores` cores busy.
 fn cpu(time: i64, seconds: i64, cores: i64) -> ProfileBuilder {
     let profile = ProfileBuilder::cpu().time_ns(time * SECOND).duration_ns(seconds * SECOND);
     if cores == 0 { profile } else { profile.stack("main;work", &[cores * seconds * SECOND]) }
@@ -46,7 +46,7 @@ async fn expect(client: &Client, kind: &str, service: &str, value: f64) -> anyho
     Ok(())
 }
 
-/// The answers of Pyroscope's routes for labels, series and types.
+/// Returns the concatenated responses of the methods that list label names, label values, series and profile types.
 async fn listings(client: &Client, start: i64) -> anyhow::Result<String> {
     let mut all = String::new();
     let request = json!({ "start": (start - 600) * 1000, "end": (start + 1200) * 1000, "name": "service_name" });
@@ -63,7 +63,7 @@ async fn listings(client: &Client, start: i64) -> anyhow::Result<String> {
 }
 
 fn command(server: &Server, arguments: &[&str]) -> anyhow::Result<String> {
-    let output = std::process::Command::new(binary()?).args(arguments).args(["--url", &server.url()]).output()?;
+    let output = std::process::Command::new(binary_path()?).args(arguments).args(["--url", &server.url()]).output()?;
     ensure!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -83,7 +83,7 @@ async fn post_form(client: &Client, query: &str, profile: ProfileBuilder, config
 
 #[tokio::test]
 async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
-    let mut server = Server::start(ServerOptions::new().flags(FLAGS).fast_pushes()).await?;
+    let mut server = Server::start(ServerOptions::new().flags(FLAGS).high_rate_limits()).await?;
     let client = server.client();
     let start = start();
     let heap = |at: i64| ProfileBuilder::heap().time_ns((start + 15 * at) * SECOND);
@@ -100,7 +100,7 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
     ensure!(status == 200 && answer.is_empty());
     for stage in ["head", "replayed log", "block"] {
         match stage {
-            "replayed log" => drop(server.crash().await?),
+            "replayed log" => drop(server.kill_and_restart().await?),
             "block" => server.flush().await?,
             _ => {}
         }
@@ -114,7 +114,7 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
 
     let client = server.client();
     let (_, delete) = client.json("api/v1/delete", &json!({ "selector": r#"{pod="b"}"#, "profile_type": CPU })).await?;
-    ensure!(receipt(&client, delete["id"].as_str().context(delete.to_string())?).await?["profiles"] == 1);
+    ensure!(wait_for_receipt(&client, delete["id"].as_str().context(delete.to_string())?).await?["profiles"] == 1);
     ensure!(reading(&client, CPU, "asleep").await?["profiles"] == 0);
     expect(&client, CPU, "shop", 1.0 / 6.0).await.context("rewritten block")?;
     ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
@@ -123,7 +123,7 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     let client = server.client();
     let start = start();
     let pool = || ProfileBuilder::new(&[("opened", "count"), ("open", "count")]).stack("main;dial", &[30, 7]);
@@ -162,11 +162,11 @@ async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn push_subtracts_the_files_of_one_process() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes()).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     let client = server.client();
     let start = start();
     let folder = tempfile::tempdir()?;
-    // The names are not in the order of time. The process restarts before the last file.
+    // The file names do not sort in time order. The profiled process restarts before the last profile, which resets its cumulative values.
     for (name, at, startup, served) in
         [("3", 0, 9000, 100), ("1", 1, 9000, 400), ("2", 2, 9000, 700), ("0", 3, 200, 100)]
     {
@@ -189,7 +189,7 @@ async fn push_subtracts_the_files_of_one_process() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn an_import_keeps_rates_and_averages() -> anyhow::Result<()> {
-    let options = || ServerOptions::new().fast_pushes();
+    let options = || ServerOptions::new().high_rate_limits();
     let (from, to) = tokio::try_join!(Server::start(options()), Server::start(options()))?;
     let client = from.client();
     let start = start() + 25;

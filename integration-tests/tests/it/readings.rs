@@ -1,4 +1,4 @@
-//! `/api/v1/readings` returns the known truth about known loads, from the head, from blocks and from a cluster.
+//! Tests that `/api/v1/readings` returns the correct values for known loads, from the head, from blocks and from a cluster.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
@@ -12,10 +12,10 @@ const MIB: i64 = 1 << 20;
 const SDK_GOROUTINES: &str = "goroutines:goroutine:count:goroutine:count";
 const ALLOY_GOROUTINES: &str = "goroutine:goroutine:count:goroutine:count";
 
-/// Pushes to and reads from the four minutes that begin at `start`.
+/// A client that pushes and queries profiles within the four minutes that begin at `start`.
 struct Minutes {
     client: Client,
-    /// In Unix seconds.
+    /// The start of the four minutes, in Unix seconds.
     start: i64,
 }
 
@@ -25,18 +25,14 @@ impl Minutes {
     }
 
     /// Pushes a profile that begins `second` seconds after the start and lasts `length` seconds.
-    async fn push(
-        &self,
-        labels: [&str; 3],
-        (second, length): (i64, i64),
-        profile: ProfileBuilder,
-    ) -> anyhow::Result<()> {
+    async fn push(&self, labels: [&str; 3], second: i64, length: i64, profile: ProfileBuilder) -> anyhow::Result<()> {
         let profile = profile.time_ns((self.start + second) * SECOND).duration_ns(length * SECOND).gzip();
         let labels = [("__name__", labels[0]), ("service_name", labels[1]), ("pod", labels[2])];
         Ok(push(&self.client, &push_request(&labels, vec![(profile, "")])).await??)
     }
 
-    /// Requests the route, or a path below it, with the parameters in `rest`.
+    /// Queries `/api/v1/readings` for the four minutes. `rest` is appended to that path, and contains an optional subpath and the query
+    /// string.
     async fn get(&self, rest: &str) -> anyhow::Result<Value> {
         let path = format!("/api/v1/readings{rest}&from={}&until={}", self.start, (self.start + 240) * 1000 - 1);
         let text = self.client.get_text(&path).await?;
@@ -48,7 +44,7 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Writes the fields at these JSON pointers of each row as one line. Numbers are rounded to two decimals.
+/// Formats each row as one line, with the values at the JSON pointers in `fields`. Numbers are rounded to two decimals.
 fn lines(rows: &Value, fields: &[&str]) -> Vec<String> {
     let line =
         |row: &Value| fields.iter().filter_map(|field| row.pointer(field)).map(text).collect::<Vec<_>>().join(" ");
@@ -69,17 +65,18 @@ fn note<'a>(report: &'a Value, kind: &str) -> &'a str {
     list(&report["notes"]).find(|note| note["kind"] == kind).and_then(|note| note["text"].as_str()).unwrap_or_default()
 }
 
-/// `shop` uses one core and is profiled all the time. `bank` uses two cores and is profiled for 10 s of each minute.
+/// Pushes two services with different profiling intervals. `shop` uses one core and is profiled all the time. `bank` uses two cores and is
+/// profiled for 10 s of each minute.
 async fn push_rhythms(minutes: &Minutes) -> anyhow::Result<()> {
     for at in 0..16 {
         let shop = ProfileBuilder::cpu().stack("main.run;json.Encode", &[9 * SECOND]);
         let shop = shop.sample("main.run;main.cart", &[6 * SECOND], |sample| _ = sample.span(1 + u64::from(at > 1)));
-        minutes.push(["process_cpu", "shop", "a"], (at * 15, 15), shop).await?;
+        minutes.push(["process_cpu", "shop", "a"], at * 15, 15, shop).await?;
     }
     for at in 0..4 {
         let bank = ProfileBuilder::cpu().stack("main.run;json.Encode", &[5 * SECOND]);
         minutes
-            .push(["process_cpu", "bank", "b"], (at * 60, 10), bank.stack("main.run;main.pay", &[15 * SECOND]))
+            .push(["process_cpu", "bank", "b"], at * 60, 10, bank.stack("main.run;main.pay", &[15 * SECOND]))
             .await?;
     }
     Ok(())
@@ -141,7 +138,7 @@ async fn functions_of_two_rhythms_add_up_to_the_total() -> anyhow::Result<()> {
     let nothing = other.get("?query=cpu&include=series,functions,tree").await?;
     ensure!(nothing["profile_types"] == json!([]) && nothing["total"]["profiles"] == 0, "{nothing}");
     other
-        .push(["process_cpu", "mail", "c"], (0, 240), ProfileBuilder::cpu().stack("json.Encode", &[240 * SECOND]))
+        .push(["process_cpu", "mail", "c"], 0, 240, ProfileBuilder::cpu().stack("json.Encode", &[240 * SECOND]))
         .await?;
     let both =
         Minutes { client: server.tenant("one|two"), ..other }.get("?query=cpu&include=functions&limit=1").await?;
@@ -157,7 +154,7 @@ async fn tables_are_exact_whatever_the_limit_on_nodes() -> anyhow::Result<()> {
     let small = (0..600).map(|at| format!("main;h{};g{};malloc 10\n", at / 6, at % 6));
     let folded = small.collect::<String>()
         + "main;big 4500\nmain;walk;walk;walk 30\nmain;walk;visit;walk;leaf 7\nmain;walk;visit 2";
-    minutes.push(["process_cpu", "wide", "a"], (0, 10), ProfileBuilder::cpu().folded(&folded)).await?;
+    minutes.push(["process_cpu", "wide", "a"], 0, 10, ProfileBuilder::cpu().folded(&folded)).await?;
     let top = minutes.get("?query=cpu&include=functions,tree&maxNodes=3&limit=3").await?;
     ensure!(lines(&top["functions"], &["/function", "/self/sum"]) == ["malloc 6000", "big 4500", "walk 30"], "{top}");
     ensure!(
@@ -202,7 +199,8 @@ fn goroutines() -> ProfileBuilder {
     ProfileBuilder::new(&[("goroutine", "count")]).period("goroutine", "count", 1)
 }
 
-/// `sdk` has 25 goroutines on average. `alloy` and `twice` have 9000 and 5, and `twice` reports its 5 through both agents.
+/// Pushes goroutine and heap profiles. The service `sdk` has 25 goroutines on average, and `alloy` has 9000. The service `twice` has 5, and
+/// reports them under both the SDK's and Alloy's profile type.
 async fn push_states(minutes: &Minutes) -> anyhow::Result<()> {
     for at in 0..4 {
         let cart = "main.serve;runtime.chanrecv1;runtime.gopark";
@@ -212,18 +210,18 @@ async fn push_states(minutes: &Minutes) -> anyhow::Result<()> {
             let export = "main.export;sync.runtime_Semacquire;runtime.gopark";
             sdk = sdk.sample(export, &[40], |sample| _ = sample.label("handler", "export"));
         }
-        let time = (at * 60, 0);
-        minutes.push(["goroutines", "sdk", "a"], time, sdk).await?;
+        let second = at * 60;
+        minutes.push(["goroutines", "sdk", "a"], second, 0, sdk).await?;
         minutes
-            .push(["goroutine", "alloy", "b"], time, goroutines().stack("main.leak;runtime.gopark", &[9000]))
+            .push(["goroutine", "alloy", "b"], second, 0, goroutines().stack("main.leak;runtime.gopark", &[9000]))
             .await?;
         for name in ["goroutines", "goroutine"] {
-            minutes.push([name, "twice", "c"], time, goroutines().stack("main.serve", &[5])).await?;
+            minutes.push([name, "twice", "c"], second, 0, goroutines().stack("main.serve", &[5])).await?;
         }
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]);
         let heap =
             heap.period(if at < 2 { "space" } else { "inuse_space" }, "bytes", 1).stack("main.cache", &[64 * MIB]);
-        minutes.push(["memory", "moved", "d"], time, heap).await?;
+        minutes.push(["memory", "moved", "d"], second, 0, heap).await?;
     }
     Ok(())
 }
@@ -290,7 +288,7 @@ async fn a_kind_covers_the_states_of_all_agents_once() -> anyhow::Result<()> {
             "{ambiguous}"
         );
     }
-    minutes.push(["memory", "freed", "e"], (0, 15), ProfileBuilder::heap().stack("main.load", &[1, MIB, 0, 0])).await?;
+    minutes.push(["memory", "freed", "e"], 0, 15, ProfileBuilder::heap().stack("main.load", &[1, MIB, 0, 0])).await?;
     let freed = minutes.get("?query=memory%7Bservice_name%3D%22freed%22%7D").await?;
     ensure!(freed["total"]["text"] == "0B" && freed["total"]["profiles"] == 1, "{freed}");
     Ok(())

@@ -11,8 +11,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::SelectMergeProfileRequest;
-use flamelake_integration_tests::answers::{CPU, Range, flame};
-use flamelake_integration_tests::client::{Answer, gzip};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree};
+use flamelake_integration_tests::client::{RpcResult, gzip};
 use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::{SkipKind, skip, tools};
 use prost::Message as _;
@@ -59,7 +59,7 @@ async fn the_python_sdk_pushes() -> anyhow::Result<()> {
 /// Waits until `function` appears in the flame graph of the selector.
 async fn wait_for_function(server: &Server, selector: &str, function: &str, client_output: &str) -> anyhow::Result<()> {
     for _ in 0..100 {
-        let tree = flame(&server.client(), selector, Range::around_now()).await?;
+        let tree = query_cpu_tree(&server.client(), selector, TimeRange::around_now()).await?;
         if tree.keys().any(|path| path.contains(function)) {
             return Ok(());
         }
@@ -106,7 +106,7 @@ async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
     }
     let server = Server::start(ServerOptions::new()).await?;
     push_cpu(&server.client(), "pprof", "main;hot_loop 70000000\nmain;cold 30000000", now_ns()).await?;
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = SelectMergeProfileRequest {
         profile_type_id: CPU.to_owned(),
         label_selector: "{}".to_owned(),
@@ -115,7 +115,7 @@ async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
         ..Default::default()
     };
     let method = "querier.v1.QuerierService/SelectMergeProfile";
-    let answer: Answer<Profile> = server.client().call(Protocol::ConnectProto, method, &request).await;
+    let answer: RpcResult<Profile> = server.client().call(Protocol::ConnectProto, method, &request).await;
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("cpu.pb.gz");
     fs::write(&file, gzip(&answer??.encode_to_vec()))?;
@@ -134,7 +134,7 @@ async fn curl_asks() -> anyhow::Result<()> {
     }
     let server = Server::start(ServerOptions::new()).await?;
     push_cpu(&server.client(), "curled", "main 1", now_ns()).await?;
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let body = format!(r#"{{"name":"service_name","start":{},"end":"{}"}}"#, range.start_ms, range.end_ms);
     let url = format!("{}/querier.v1.QuerierService/LabelValues", server.url());
     let args = ["-sS", "--noproxy", "*", "-H", "Content-Type: application/json", "-d", &body, &url];

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::Range;
+use flamelake_integration_tests::answers::TimeRange;
 use flamelake_integration_tests::client::Client;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, push_request};
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 /// How a file is sent to the server.
 enum Transport {
-    /// With `push.v1`, under this `__name__`.
+    /// With the `push.v1` API, using this value for the `__name__` label.
     Push(&'static str),
     /// As the raw body of `/ingest`, with these extra query parameters.
     Body(&'static str),
@@ -170,7 +170,7 @@ async fn send(client: &Client, corpus: &Path, file: &str, transport: &Transport)
 }
 
 async fn types(client: &Client) -> anyhow::Result<BTreeSet<String>> {
-    let request = json!({"start": 1, "end": Range::around_now().end_ms});
+    let request = json!({"start": 1, "end": TimeRange::around_now().end_ms});
     let (status, answer) = client.json("querier.v1.QuerierService/ProfileTypes", &request).await?;
     ensure!(status == 200, "{status} {answer}");
     let types = answer["profileTypes"].as_array().cloned().unwrap_or_default();
@@ -180,7 +180,7 @@ async fn types(client: &Client) -> anyhow::Result<BTreeSet<String>> {
 #[tokio::test]
 async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("every_recording_is_taken_as_what_it_is") else { return Ok(()) };
-    let server = Server::start(ServerOptions::new().golden()).await?;
+    let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     let mut wrong = Vec::new();
     for (at, (file, transport, expected, expected_types)) in rows().into_iter().enumerate() {
         let client = server.tenant(&format!("row-{at}"));
@@ -199,7 +199,7 @@ async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
 #[tokio::test]
 async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("captured_pushes_are_taken_byte_for_byte") else { return Ok(()) };
-    let server = Server::start(ServerOptions::new().golden()).await?;
+    let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     for capture in ["python-pyroscope-io-1.4.0", "rust-pyroscope-2.1.5"] {
         let file = |end: &str| shared.join(format!("corpus/captures/{capture}-push.PusherService-Push.{end}"));
         let request: Value = serde_json::from_slice(&std::fs::read(file("json"))?)?;
@@ -224,7 +224,8 @@ async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
 /// Lists the services that have profiles of this type.
 async fn services(client: &Client, profile_type: &str) -> anyhow::Result<Vec<String>> {
     let matchers = [format!("{{__profile_type__=\"{profile_type}\"}}")];
-    let request = json!({"name": "service_name", "matchers": matchers, "start": 1, "end": Range::around_now().end_ms});
+    let request =
+        json!({"name": "service_name", "matchers": matchers, "start": 1, "end": TimeRange::around_now().end_ms});
     let (_, answer) = client.json("querier.v1.QuerierService/LabelValues", &request).await?;
     let names = answer["names"].as_array().cloned().unwrap_or_default();
     Ok(names.iter().filter_map(Value::as_str).map(str::to_owned).collect())
@@ -233,7 +234,7 @@ async fn services(client: &Client, profile_type: &str) -> anyhow::Result<Vec<Str
 #[tokio::test]
 async fn what_else_the_table_says() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("what_else_the_table_says") else { return Ok(()) };
-    let server = Server::start(ServerOptions::new().golden()).await?;
+    let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     let corpus = shared.join("corpus");
     let client = server.tenant("ebpf");
     send(&client, &corpus, "otlp/otel-ebpf-profile.pb.bin", &Otlp).await?;

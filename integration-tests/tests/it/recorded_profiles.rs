@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_of, flame_sum, series_sum_of};
-use flamelake_integration_tests::{Client, Server, ServerOptions, Tree, server};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, query_sum, query_tree, tree_total};
+use flamelake_integration_tests::{CallTree, Client, Server, ServerOptions, server};
 use flamelake_testkit::ProfileBuilder;
 use serde::Deserialize;
 use serde_json::json;
@@ -35,13 +35,13 @@ fn path(file: &str) -> PathBuf {
 }
 
 /// A recursive function counts once per stack in its total.
-fn function_costs(tree: &Tree) -> FunctionCosts {
+fn function_costs(tree: &CallTree) -> FunctionCosts {
     let mut costs = FunctionCosts::new();
     for (stack, (_, own)) in tree.iter().filter(|(_, (_, own))| *own != 0) {
-        // The tools of Java count an allocation for the method, and not for the class that follows it.
+        // Flamelake adds the allocated class as a last frame, but Java's tools attribute an allocation to the method, so remove that frame.
         let stack = stack.rsplit_once(";new ").map_or(&**stack, |(methods, _)| methods);
         let stack = if stack.starts_with("new ") { "[no stack]" } else { stack };
-        // The expected figures are by name, so the file that tells namesakes apart is left out.
+        // Flamelake appends the file to distinguish functions with the same name. Remove it, because the expected figures are by name only.
         let names = || stack.split(';').map(|name| name.split_once(" (").map_or(name, |(name, _)| name));
         let leaf = names().next_back().unwrap_or_default();
         costs.entry(leaf.to_owned()).or_default().0 += own;
@@ -61,14 +61,14 @@ async fn ingest(client: &Client, file: &str) -> anyhow::Result<()> {
 
 fn push(server: &Server, tenant: &str, file: &str) -> anyhow::Result<()> {
     let arguments = ["push", "--now", "--url", &server.url(), "--tenant", tenant, "--label", "service_name=app"];
-    let output = Command::new(server::binary()?).args(arguments).arg(path(file)).output()?;
+    let output = Command::new(server::binary_path()?).args(arguments).arg(path(file)).output()?;
     ensure!(output.status.success(), "{file}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
 /// Checks that the tenant has exactly these profile types, each with these figures.
 async fn check(client: &Client, expected: &BTreeMap<String, Figures>) -> anyhow::Result<()> {
-    let range = Range::around_now();
+    let range = TimeRange::around_now();
     let request = json!({"start": range.start_ms, "end": range.end_ms});
     let (_, answer) = client.json("querier.v1.QuerierService/ProfileTypes", &request).await?;
     let types = answer["profileTypes"].as_array().into_iter().flatten();
@@ -76,9 +76,9 @@ async fn check(client: &Client, expected: &BTreeMap<String, Figures>) -> anyhow:
     ensure!(types.iter().copied().eq(expected.keys()), "the profile types are {types:?}, not {:?}", expected.keys());
 
     for (profile_type, Figures { total, functions }) in expected {
-        let tree = flame_of(client, profile_type, "{}", range).await?;
-        ensure!(*total > 0 && flame_sum(&tree) == *total, "{profile_type}: {}, not {total}", flame_sum(&tree));
-        let series = series_sum_of(client, profile_type, "{}", range).await?;
+        let tree = query_tree(client, profile_type, "{}", range).await?;
+        ensure!(*total > 0 && tree_total(&tree) == *total, "{profile_type}: {}, not {total}", tree_total(&tree));
+        let series = query_sum(client, profile_type, "{}", range).await?;
         ensure!(series == *total as f64, "{profile_type}: the time series has {series}, not {total}");
         let found = function_costs(&tree);
         for name in found.keys().chain(functions.keys()) {
@@ -142,7 +142,7 @@ async fn python_profiles_have_the_sums_of_their_samples() -> anyhow::Result<()> 
 
 /// Runs a command against the server. Returns whether it succeeded, and all that it printed.
 fn run(server: &Server, arguments: &[&str]) -> anyhow::Result<(bool, String)> {
-    let output = Command::new(server::binary()?).args(arguments).args(["--url", &server.url()]).output()?;
+    let output = Command::new(server::binary_path()?).args(arguments).args(["--url", &server.url()]).output()?;
     Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
@@ -160,7 +160,7 @@ async fn a_method_of_java_has_one_name_however_it_was_compiled() -> anyhow::Resu
                   shop/Main$$Lambda.0x00007f3c1c001a00.run_[0];shop/Cart.add_[0] 1\n";
     let (is_stored, printed) = push_bytes(&server, stacks.as_bytes())?;
     ensure!(is_stored, "{printed}");
-    let costs = function_costs(&flame(&server.client(), "{}", Range::around_now()).await?);
+    let costs = function_costs(&query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?);
     let expected = [("shop/Cart.add", (60_000_000, 60_000_000)), ("shop/Main$$Lambda_.run", (0, 60_000_000))];
     ensure!(costs == expected.map(|(name, cost)| (name.to_owned(), cost)).into(), "{costs:?}");
     Ok(())

@@ -20,7 +20,7 @@ const STEP: i64 = 2;
 
 fn options(prometheus: &Prometheus) -> ServerOptions {
     let url = format!("recording-rules.remote-write-url={}", prometheus.write_url());
-    ServerOptions::new().multitenant().fast_pushes().flag(&url).flags([
+    ServerOptions::new().multitenant().high_rate_limits().flag(&url).flags([
         "tenant-settings.recording-rules.enabled=true",
         "recording-rules.interval=2s",
         "recording-rules.delay=2s",
@@ -177,7 +177,7 @@ async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
     let Some(prometheus) = Prometheus::start("a_rule_records_the_average_of_a_state").await? else { return Ok(()) };
     let server = Server::start(options(&prometheus)).await?;
     let client = server.tenant("a");
-    // The metric, what it records, its function and its group-by label, and the value of each series.
+    // A test case: the metric's name, what it records, its function filter, its group-by label, and the expected value of each series.
     type Case<'a> = (&'a str, &'a str, Option<&'a str>, Option<&'a str>, &'a [(&'a str, f64)]);
     let cases: [Case<'_>; 7] = [
         ("heap_sum", "sum", None, None, &[("", 2400.0)]),
@@ -199,7 +199,7 @@ async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
     let (status, body) = client.json(UPSERT, &rule("cpu_average", &[r#"{__record__="average"}"#], &[])).await?;
     ensure!(status == 400 && body.to_string().contains("is an amount"), "{status} {body}");
 
-    // The profiles are dated ahead, so that all of them arrive before their window is evaluated.
+    // The profiles have timestamps in the near future, so that all of them arrive before their window is evaluated.
     let end_ms = (now_ns() / 1_000_000 / (STEP * 1000) + 3) * STEP * 1000;
     for (pod, cache, loads) in [("a", 100, [800, 0, 0, 0]), ("b", 300, [0; 4])] {
         let heap = |(load, before_ms): (i64, i64)| {

@@ -1,9 +1,10 @@
-//! Promise P1: a shutdown, a crash or a torn log write loses no acknowledged profile. Two servers never share a folder.
+//! Tests promise P1 of `ARCHITECTURE.md`: a shutdown, a crash or a torn log write loses no acknowledged profile. Two servers never share a
+//! folder.
 #![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame};
-use flamelake_integration_tests::faults::{newest_log, tear_tail};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
+use flamelake_integration_tests::faults::{newest_log_file, simulate_torn_write};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 
 async fn with_data() -> anyhow::Result<Server> {
@@ -15,7 +16,7 @@ async fn with_data() -> anyhow::Result<Server> {
 }
 
 async fn expect_unchanged(server: &Server) -> anyhow::Result<()> {
-    let tree = flame(&server.client(), r#"{service_name="restart"}"#, Range::around_now()).await?;
+    let tree = query_cpu_tree(&server.client(), r#"{service_name="restart"}"#, TimeRange::around_now()).await?;
     let got: Vec<String> = tree.iter().map(|(path, (total, own))| format!("{path} {total} {own}")).collect();
     let want = ["main 20 0", "main;a 11 11", "main;b 2 2", "main;c 7 0", "main;c;d 7 7"];
     ensure!(got == want, "{got:#?}");
@@ -37,11 +38,11 @@ async fn sigterm_ends_well_and_loses_nothing() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_crash_loses_nothing_before_and_after_a_flush() -> anyhow::Result<()> {
     let mut server = with_data().await?;
-    server.crash().await?;
+    server.kill_and_restart().await?;
     expect_unchanged(&server).await?;
     server.flush().await?;
     expect_unchanged(&server).await?;
-    server.crash().await?;
+    server.kill_and_restart().await?;
     expect_unchanged(&server).await
 }
 
@@ -49,18 +50,18 @@ async fn a_crash_loses_nothing_before_and_after_a_flush() -> anyhow::Result<()> 
 async fn a_torn_last_record_is_cut_off() -> anyhow::Result<()> {
     let mut server = with_data().await?;
     server.kill()?;
-    tear_tail(&newest_log(&server.data())?, &[0x5a; 37])?;
+    simulate_torn_write(&newest_log_file(&server.data_folder())?, &[0x5a; 37])?;
     server.launch().await?;
     expect_unchanged(&server).await?;
     push_cpu(&server.client(), "after", "main 1", now_ns()).await?;
-    server.crash().await?;
+    server.kill_and_restart().await?;
     expect_unchanged(&server).await
 }
 
 #[tokio::test]
 async fn a_second_server_on_the_same_folder_refuses_to_start() -> anyhow::Result<()> {
     let mut server = with_data().await?;
-    let mut rival = server.spawn_rival()?;
+    let mut rival = server.spawn_second_process()?;
     let status = tokio::task::spawn_blocking(move || rival.wait()).await??;
     ensure!(!status.success(), "the second server ended with {status}");
     expect_unchanged(&server).await

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
-use flamelake_integration_tests::faults::files;
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
+use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -34,15 +34,15 @@ async fn old_profiles_are_hidden_and_their_blocks_deleted() -> anyhow::Result<()
     server.set_flags(&[]);
     server.restart().await?;
     push_cpu(&server.client(), "new", "main;new 2", now - DAY_NS).await?;
-    let range = Range { start_ms: (now - 10 * DAY_NS) / 1_000_000, end_ms: now / 1_000_000 };
-    let tree = flame(&server.client(), "{}", range).await?;
+    let range = TimeRange { start_ms: (now - 10 * DAY_NS) / 1_000_000, end_ms: now / 1_000_000 };
+    let tree = query_cpu_tree(&server.client(), "{}", range).await?;
     ensure!(tree.keys().eq(["main", "main;new"]), "{tree:?}");
     server.flush().await?;
-    let tree = flame(&server.client(), "{}", range).await?;
+    let tree = query_cpu_tree(&server.client(), "{}", range).await?;
     ensure!(tree.keys().eq(["main", "main;new"]), "{tree:?}");
     // Once the expired block's files are deleted, one block remains.
     let blocks = || -> anyhow::Result<usize> {
-        Ok(files(&server.data())?.iter().filter(|path| path.ends_with("samples.parquet")).count())
+        Ok(list_files(&server.data_folder())?.iter().filter(|path| path.ends_with("samples.parquet")).count())
     };
     for _ in 0..600 {
         if blocks()? <= 1 {

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame, flame_sum, series_sum};
-use flamelake_integration_tests::bad_s3::{BadS3, Quirk};
-use flamelake_integration_tests::faults::files;
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum, query_cpu_tree, tree_total};
+use flamelake_integration_tests::bad_s3::{FaultyS3Proxy, Quirk};
+use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::random_stacks;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, until};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::Etcd;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
 use flamelake_testkit::s3_without_create::S3WithoutCreate;
 
+/// Returns options for a server that stores all its data in the S3 server at `endpoint`.
 pub(crate) fn options(endpoint: &str) -> ServerOptions {
     let flags = [
         "storage.backend=s3".to_owned(),
@@ -21,17 +22,17 @@ pub(crate) fn options(endpoint: &str) -> ServerOptions {
         format!("storage.s3.secret-access-key={SECRET_KEY}"),
         "storage.s3.insecure=true".to_owned(),
         "storage.s3.force-path-style=true".to_owned(),
-        // This keeps the test fast. The default for a log in a bucket is 250 ms.
+        // A short flush interval keeps the test fast. The default for a log in a bucket is 250 ms.
         "log.flush-interval=20ms".to_owned(),
     ];
     ServerOptions::new().flags(flags.iter().map(String::as_str))
 }
 
 async fn check(server: &Server, pushed: i64) -> anyhow::Result<()> {
-    let range = Range::around_now();
-    let tree = flame(&server.client(), r#"{service_name="s3"}"#, range).await?;
-    let series = series_sum(&server.client(), r#"{service_name="s3"}"#, range).await?;
-    ensure!(flame_sum(&tree) == pushed && series == pushed as f64, "{pushed} pushed, series {series}: {tree:#?}");
+    let range = TimeRange::around_now();
+    let tree = query_cpu_tree(&server.client(), r#"{service_name="s3"}"#, range).await?;
+    let series = query_cpu_sum(&server.client(), r#"{service_name="s3"}"#, range).await?;
+    ensure!(tree_total(&tree) == pushed && series == pushed as f64, "{pushed} pushed, series {series}: {tree:#?}");
     Ok(())
 }
 
@@ -48,13 +49,13 @@ async fn everything_lies_in_the_bucket() -> anyhow::Result<()> {
         }
         check(&server, pushed).await?;
         match round % 3 {
-            0 => drop(server.crash().await?),
+            0 => drop(server.kill_and_restart().await?),
             1 => server.flush().await?,
             _ => server.restart().await?,
         }
         check(&server, pushed).await?;
     }
-    ensure!(!server.data().exists(), "nothing is written to the machine");
+    ensure!(!server.data_folder().exists(), "nothing is written to the machine");
     let logged_errors = server.logged_errors();
     ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())
@@ -99,22 +100,23 @@ async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Resu
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     one.launch().await?;
-    two.crash().await?;
+    two.kill_and_restart().await?;
     check(&two, pushed).await?;
     push_cpu(&one.client(), "s3", "main;late 1", now_ns()).await?;
     check(&two, pushed + 1).await?;
     Ok(())
 }
 
-/// Starts, flushes and merges with default settings. The merged block has a file that is sent in parts.
+/// Flushes and merges blocks with default settings, on a store with this quirk. The merged block is large enough to need a multipart
+/// upload.
 async fn merge_a_large_file(quirk: Quirk) -> anyhow::Result<()> {
     const PART_BYTES: u64 = 5 << 20;
     const FLUSHES: u64 = 16;
-    // A file is sent in parts once a row group is full, which takes 65,536 rows of several services.
+    // A multipart upload starts only once a Parquet row group is full, which takes 65,536 rows from several services.
     const STACKS: u64 = 4500;
     let folder = tempfile::tempdir()?;
     let Some(s3) = S3Server::start("merge_a_large_file", folder.path())? else { return Ok(()) };
-    let proxy = BadS3::start(&s3.endpoint(), 1).await?;
+    let proxy = FaultyS3Proxy::start(&s3.endpoint(), 1).await?;
     proxy.imitate(quirk);
     let mut server = Server::start(options(&proxy.endpoint())).await?;
     let time_ns = now_ns();
@@ -123,13 +125,13 @@ async fn merge_a_large_file(quirk: Quirk) -> anyhow::Result<()> {
             .await?;
         server.flush().await?;
     }
-    // The compactor plans at its start.
+    // Restart the server, because the compactor looks for blocks to merge immediately at startup.
     server.restart().await?;
-    until("a merge", async || Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)).await?;
-    let sizes = files(folder.path())?.into_iter().filter_map(|file| file.metadata().ok()).map(|it| it.len());
+    wait_until("a merge", async || Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)).await?;
+    let sizes = list_files(folder.path())?.into_iter().filter_map(|file| file.metadata().ok()).map(|it| it.len());
     let largest = sizes.max().unwrap_or_default();
     ensure!(largest > PART_BYTES, "the largest file has {largest} bytes: {}", server.log());
-    let sum = series_sum(&server.client(), "{}", Range::around_now()).await?;
+    let sum = query_cpu_sum(&server.client(), "{}", TimeRange::around_now()).await?;
     ensure!(sum == (FLUSHES * STACKS) as f64, "{sum}");
     ensure!(proxy.failed_requests() > 0, "the quirk was never met");
     let logged_errors = server.logged_errors();

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_cpu, push_request, server};
 use flamelake_testkit::certificates::Authority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server};
@@ -23,7 +23,7 @@ const CANARY: &str = "kanarienvogel";
 
 /// Lists the configuration keys of type secret. The list comes from the binary, so new keys are covered automatically.
 fn secret_keys() -> anyhow::Result<Vec<String>> {
-    let output = Command::new(server::binary()?).arg("--config.docs").output()?;
+    let output = Command::new(server::binary_path()?).arg("--config.docs").output()?;
     let page = String::from_utf8(output.stdout)?;
     let rows = page.lines().filter(|line| line.contains("| secret |"));
     let keys: Vec<String> = rows.filter_map(|row| Some(row.split('`').nth(1)?.to_owned())).collect();
@@ -49,7 +49,7 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let mut yaml = String::new();
     for (n, key) in secret_keys()?.iter().enumerate() {
-        // The secret of a webhook is its path.
+        // A webhook's secret is the path of its URL, so these keys need a URL prefix.
         let start = if key.starts_with("findings.") && key.ends_with("-url") { "http://127.0.0.1:9/" } else { "" };
         // Alternate between the three sources of a secret: a literal, an environment variable and a file.
         match n % 3 {
@@ -82,13 +82,13 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let client = server.client().with_authorization(&format!("Bearer {token}"));
     for protocol in Protocol::ALL {
         let request = push_request(&[("service_name", "s")], vec![(b"no profile".to_vec(), "")]);
-        let pushed: flamelake_integration_tests::client::Answer<flamelake_api::push::v1::PushResponse> =
+        let pushed: flamelake_integration_tests::client::RpcResult<flamelake_api::push::v1::PushResponse> =
             client.call(protocol, "push.v1.PusherService/Push", &request).await;
         let refused = pushed?.err().context("nonsense was taken")?;
         expect_no_canary(&[("an error of a push", refused.to_string())])?;
     }
     push_cpu(&client, "s", "main;a 1", now_ns()).await?;
-    flame(&client, "{}", Range::around_now()).await?;
+    query_cpu_tree(&client, "{}", TimeRange::around_now()).await?;
     let mut outputs = vec![("the log", server.log())];
     for path in [
         "/config",
@@ -127,7 +127,7 @@ async fn a_start_that_fails_tells_no_secret() -> anyhow::Result<()> {
     let run = |arguments: &[String]| -> anyhow::Result<String> {
         // If the server unexpectedly starts, `timeout` ends it and exits with 124, which fails the check below.
         let mut command = Command::new("timeout");
-        command.arg("60").arg(server::binary()?).arg("--server.http-listen-address=127.0.0.1").args(arguments);
+        command.arg("60").arg(server::binary_path()?).arg("--server.http-listen-address=127.0.0.1").args(arguments);
         let output = command.env("CANARY_VARIABLE", canary("variable")).current_dir(folder.path()).output()?;
         ensure!(output.status.code().is_some_and(|code| code != 0 && code != 124), "{arguments:?} starts");
         Ok(String::from_utf8_lossy(&output.stderr).into_owned() + &String::from_utf8_lossy(&output.stdout))
@@ -209,7 +209,7 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
     let both = format!("{head}Content-Length: {}\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{smuggled}", length + 5);
     let (answer, closed) = raw(&server, &both).await?;
     ensure!(statuses(&answer).len() == 1 && closed, "length and chunks: closed after the first: {answer}");
-    // All other ambiguous heads are rejected before any of the body is read.
+    // All other requests with ambiguous headers are rejected before any of the body is read.
     for (what, headers) in [
         ("two lengths", format!("Content-Length: 2\r\nContent-Length: {length}\r\n\r\n")),
         ("a list of lengths", format!("Content-Length: 2, {length}\r\n\r\n")),
@@ -381,9 +381,8 @@ fn old_hello(minor: u8) -> Vec<u8> {
 #[tokio::test]
 async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -> anyhow::Result<()> {
     let who = "only_tls_1_2_and_1_3";
-    let (Some(authority), Some(openssl)) = (Authority::new(who), tools::program(who, "openssl", &["version"])) else {
-        return Ok(());
-    };
+    let Some(authority) = Authority::new(who) else { return Ok(()) };
+    let Some(openssl) = tools::program(who, "openssl", &["version"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = tls_server(folder.path(), &authority).await?;
     ensure!(server.client().get_status("/ready").await? == 200);

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, push_request, pushes};
 use serde_json::json;
 
@@ -19,8 +19,9 @@ async fn generate_load(client: Client) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Result<()> {
-    let mut server =
-        Server::prepare(ServerOptions::new().fast_pushes().env("_RJEM_MALLOC_CONF", "prof:true,lg_prof_sample:14"))?;
+    let mut server = Server::prepare(
+        ServerOptions::new().high_rate_limits().env("_RJEM_MALLOC_CONF", "prof:true,lg_prof_sample:14"),
+    )?;
     server.set_flags(&[
         format!("self-profiling.push-url={}", server.url()),
         "self-profiling.push-interval=1s".to_owned(),
@@ -28,10 +29,10 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
     server.launch().await?;
     let client = server.client();
     let busy = tokio::spawn(generate_load(client.clone()));
-    let range = || Range { start_ms: now_ns() / 1_000_000 - 600_000, end_ms: now_ns() / 1_000_000 + 600_000 };
+    let range = || TimeRange { start_ms: now_ns() / 1_000_000 - 600_000, end_ms: now_ns() / 1_000_000 + 600_000 };
     let found = async {
         loop {
-            let tree = flame(&client, r#"{service_name="flamelake", role="all"}"#, range()).await?;
+            let tree = query_cpu_tree(&client, r#"{service_name="flamelake", role="all"}"#, range()).await?;
             // Decoding pushes takes CPU time on a worker thread, so the names of those crates must appear.
             if tree.keys().any(|path| path.contains("flamelake_pprof::") || path.contains("flamelake_distributor::")) {
                 return anyhow::Ok(());
@@ -54,7 +55,7 @@ async fn it_finds_its_own_functions_in_a_flame_graph_of_itself() -> anyhow::Resu
         let labels = [("__name__", name), ("service_name", "by-hand")];
         pushes::push(&client, &push_request(&labels, vec![(profile, "")])).await??;
     }
-    let Range { start_ms: start, end_ms: end } = range();
+    let TimeRange { start_ms: start, end_ms: end } = range();
     let (_, types) =
         client.json("querier.v1.QuerierService/ProfileTypes", &json!({"start": start, "end": end})).await?;
     for name in ["process_cpu:cpu:nanoseconds:cpu:nanoseconds", "memory:inuse_space:bytes:space:bytes"] {

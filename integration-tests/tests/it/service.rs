@@ -1,4 +1,5 @@
-//! The daily work of a service's operator, with the commands alone: onboard, limit, rotate, bill, suspend and remove.
+//! Tests the daily tasks of running Flamelake as a service for customers, using only the CLI. The operator creates tenants, sets limits,
+//! rotates tokens, bills usage, and suspends and removes tenants.
 
 mod second_use;
 mod way_back;
@@ -10,17 +11,17 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::faults::files;
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::faults::list_files;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{
-    Client, Server, ServerOptions, avoid_midnight, cpu_profile, now_ns, push_cpu, until,
+    Client, Server, ServerOptions, avoid_midnight, cpu_profile, now_ns, push_cpu, wait_until,
 };
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
 use crate::mistakes::ShiftedClock;
 
-/// A person with a token, at one address.
+/// Runs CLI commands and sends requests as one user, with that user's token and server URL.
 #[derive(Clone)]
 struct Shell {
     url: String,
@@ -30,7 +31,7 @@ struct Shell {
 
 impl Shell {
     fn run(&self, words: &str) -> anyhow::Result<String> {
-        let mut command = Command::new(binary()?);
+        let mut command = Command::new(binary_path()?);
         command
             .args(words.split(' '))
             .current_dir(&self.folder)
@@ -72,7 +73,8 @@ impl Shell {
     }
 }
 
-/// Returns the first operator, whose token is in the file, and writes the profiles `0.pb` to `9.pb`.
+/// Writes the tokens file, the limits file and the profiles `0.pb` to `9.pb` to `folder`. Returns a shell with the operator's token, and
+/// the server options.
 fn prepare(folder: &Path) -> anyhow::Result<(Shell, ServerOptions)> {
     avoid_midnight();
     let shell = Shell { url: "http://127.0.0.1:1".to_owned(), token: "none".to_owned(), folder: folder.to_owned() };
@@ -100,7 +102,8 @@ fn find<'a>(list: &'a Value, field: &str, value: &str) -> &'a Value {
     list.as_array().into_iter().flatten().find(|row| row[field] == value).unwrap_or(&Value::Null)
 }
 
-/// `fronts` accept pushes and queries. `crash` kills all processes, and starts them again.
+/// Performs the operator's tasks for one customer. `fronts` are the URLs that accept pushes and queries. `crash` kills all processes and
+/// starts them again.
 async fn serve_a_customer(
     root: &Shell,
     fronts: [&str; 2],
@@ -178,7 +181,7 @@ async fn serve_a_customer(
     );
     root.expect_refusal("admin tokens create acme-1 --for acme --right push", "revoked or expired")?;
 
-    // `flamelake push` gives each run its own id, so an agent's repetition needs a plain request.
+    // `flamelake push` gives each run a new id, so use a plain request to simulate an agent's retry.
     let at_ns = now_ns();
     push_cpu(&agent.client(), "=1+1", "main 1", at_ns).await?;
     crash().await?;
@@ -187,7 +190,7 @@ async fn serve_a_customer(
         push_cpu(&agent.client(), "=1+1", stacks, at_ns).await?;
     }
     let delete = crate::delete::delete(&agent.at(&root.url).client(), r#"{pod="2"}"#).await?;
-    until("the rewrite", async || {
+    wait_until("the rewrite", async || {
         Ok(agent.at(&root.url).get(&format!("/api/v1/delete/{delete}")).await?["state"] == "purging")
     })
     .await?;
@@ -198,7 +201,7 @@ async fn serve_a_customer(
         "{bill}"
     );
     ensure!(root.run("admin usage --by service --output csv")?.contains(",'=1+1,2,"));
-    until("the size", async || {
+    wait_until("the size", async || {
         Ok(root.admin("usage --tenant acme")?[0]["stored_bytes"] == root.admin("tenants show acme")?["stored_bytes"])
     })
     .await?;
@@ -210,7 +213,7 @@ async fn serve_a_customer(
             .json("push.v1.PusherService/Push", &json!({"series": [{"samples": [{"rawProfile": "AA=="}]}]}))
             .await
     };
-    until("the limit", async || Ok(empty().await?.1.to_string().contains("(max_stored_bytes)"))).await?;
+    wait_until("the limit", async || Ok(empty().await?.1.to_string().contains("(max_stored_bytes)"))).await?;
     root.admin("tenants set acme max_stored_bytes=1GiB")?;
     agent.run(&push(6, "shop"))?;
 
@@ -226,7 +229,7 @@ async fn serve_a_customer(
     }
     root.expect_refusal("admin tenants remove acme --grace 0s", "--yes")?;
     root.admin("tenants remove acme --grace 0s --yes")?;
-    until("the erasure", async || Ok(root.admin("tenants show acme")?["state"] != "removing")).await?;
+    wait_until("the erasure", async || Ok(root.admin("tenants show acme")?["state"] != "removing")).await?;
     crash().await?;
     let removed = root.admin("tenants remove acme --wait")?;
     ensure!(
@@ -244,7 +247,8 @@ async fn serve_a_customer(
     Ok(())
 }
 
-/// The name can be used again, and removed again while all processes still remember it.
+/// Checks that a removed tenant leaves only its usage records. Its name can be reused and removed again, even while the processes still
+/// have the old tenant cached.
 fn expect_nothing_left(root: &Shell, front: &str, bucket: &Path) -> anyhow::Result<()> {
     for round in 0..2 {
         root.admin("tenants create acme")?;
@@ -253,7 +257,7 @@ fn expect_nothing_left(root: &Shell, front: &str, bucket: &Path) -> anyhow::Resu
         ensure!(agent.run("query labels service_name")?.trim() == format!("fresh{round}"));
         root.admin("tenants remove acme --grace 0s --yes --wait")?;
     }
-    let mut left = files(bucket)?;
+    let mut left = list_files(bucket)?;
     left.retain(|file| file.iter().any(|part| part == "acme"));
     ensure!(!left.is_empty() && left.iter().all(|file| file.to_string_lossy().contains("/admin/usage/")), "{left:?}");
     let bill = root.admin("usage --tenant acme")?;
@@ -267,16 +271,16 @@ async fn one_process_serves_a_customer_from_start_to_end() -> anyhow::Result<()>
     let (root, options) = prepare(folder.path())?;
     let mut server = Server::start(options).await?;
     let root = root.at(&server.url());
-    serve_a_customer(&root, [&root.url; 2], async || server.crash().await.map(drop)).await?;
-    expect_nothing_left(&root, &root.url, &server.data())?;
+    serve_a_customer(&root, [&root.url; 2], async || server.kill_and_restart().await.map(drop)).await?;
+    expect_nothing_left(&root, &root.url, &server.data_folder())?;
     ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
 
     let tokens = root.admin("tokens list --tenant acme2")?;
     let bill = root.admin("usage")?;
     server.stop().await?;
-    let places = format!("--storage.filesystem.dir={} --backup.filesystem.dir=copy", server.data().display());
+    let places = format!("--storage.filesystem.dir={} --backup.filesystem.dir=copy", server.data_folder().display());
     root.run(&format!("admin backup {places}"))?;
-    std::fs::remove_dir_all(server.data())?;
+    std::fs::remove_dir_all(server.data_folder())?;
     root.run(&format!("admin restore {places}"))?;
     server.launch().await?;
     ensure!((&root.admin("tokens list --tenant acme2")?[0], root.admin("usage")?) == (&tokens[0], bill));
@@ -304,7 +308,7 @@ async fn a_cluster_serves_a_customer_from_start_to_end() -> anyhow::Result<()> {
     let root = root.at(&backend);
     let crash = async || {
         for (name, _) in processes {
-            cluster.server(name).crash().await?;
+            cluster.server(name).kill_and_restart().await?;
         }
         Ok(())
     };
@@ -342,12 +346,12 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
         let holder = root.with_new_token(&format!("{tenants}{right}"), tenants, right)?;
         for (method, path) in routes.iter().filter_map(|route| route.split_once(' ')) {
             let body = if path.contains("tokens") { r#"{"tenants":["a"],"rights":["push"]}"# } else { "" };
-            // A revoked token keeps its name.
+            // Use a different token name for each set of tenants, because the name of a revoked token stays taken.
             let url = format!("{}/api/v1/{}", root.url, path.replace("/x", &format!("/of-{tenants}")));
             let request = || anyhow::Ok(http.request(method.parse()?, &url).body(body));
             let (request, is_allowed) = match path.starts_with("admin/") {
                 true if path == "admin/tokens" => (request()?, right == "admin"),
-                // Another customer's token looks like a missing one, which has its own test.
+                // Skip this case: another customer's token is treated as missing, which a separate test covers.
                 true if (path, tenants, right) == ("admin/tokens/x", "b", "admin") && method == "DELETE" => continue,
                 true if path == "admin/tokens/x" => (request()?, right == "admin" && tenants != "b"),
                 true => (request()?, (tenants, right) == ("*", "admin")),
@@ -368,9 +372,8 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn days_pass_for_tokens_usage_and_uploaded_files() -> anyhow::Result<()> {
-    let (Some(clock), folder) = (ShiftedClock::new("days_pass_for_tokens")?, tempfile::tempdir()?) else {
-        return Ok(());
-    };
+    let Some(clock) = ShiftedClock::new("days_pass_for_tokens")? else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
     let (root, _) = prepare(folder.path())?;
     let tokens = format!("auth.tokens-file={}", folder.path().join("tokens").display());
     let mut server =
@@ -393,17 +396,17 @@ async fn days_pass_for_tokens_usage_and_uploaded_files() -> anyhow::Result<()> {
     agent.expect_refusal(&format!("{} --tenant a", push(0, "shop")), "has expired")?;
     let uploads = || {
         anyhow::Ok(Vec::from_iter(
-            files(&server.data())?.into_iter().filter(|file| file.iter().any(|part| part == "adhoc")),
+            list_files(&server.data_folder())?.into_iter().filter(|file| file.iter().any(|part| part == "adhoc")),
         ))
     };
-    until("the retention", async || {
+    wait_until("the retention", async || {
         Ok(uploads()?.len() == 1 && server.metric("flamelake_compactor_blocks_expired_total").await? == 2.0)
     })
     .await?;
     ensure!(uploads()?[0].to_string_lossy().contains("/tenants/b/"));
     let words = format!("usage --month {}", bill[0]["month"].as_str().context("a month")?);
     ensure!(root.admin(&words)? == bill && bill[1]["profiles"] == 1 && bill[1]["bytes"] != 0, "{bill}");
-    std::fs::remove_dir_all(server.data().join("admin/meters"))?;
+    std::fs::remove_dir_all(server.data_folder().join("admin/meters"))?;
     ensure!(root.admin(&words)? == bill);
     Ok(())
 }
@@ -419,14 +422,17 @@ async fn usage_is_counted_although_nobody_reads_it() -> anyhow::Result<()> {
     clock.shift(3)?;
     server.launch().await?;
     let statement = || {
-        files(&server.data().join("admin/usage")).ok()?.into_iter().find(|it| it.extension() == Some("json".as_ref()))
+        list_files(&server.data_folder().join("admin/usage"))
+            .ok()?
+            .into_iter()
+            .find(|it| it.extension() == Some("json".as_ref()))
     };
-    until("the daily count", async || Ok(statement().is_some())).await?;
+    wait_until("the daily count", async || Ok(statement().is_some())).await?;
     let path = statement().context("a statement")?;
     let month = path.iter().flat_map(|part| part.to_str()?.get(..7)).rfind(|part| part.starts_with("20"));
     server.stop().await?;
     for lost in ["admin/meters", "tenants"] {
-        std::fs::remove_dir_all(server.data().join(lost))?;
+        std::fs::remove_dir_all(server.data_folder().join(lost))?;
     }
     server.launch().await?;
     let bill = shell.admin(&format!("usage --month {}", month.context("a month")?))?;
@@ -437,7 +443,7 @@ async fn usage_is_counted_although_nobody_reads_it() -> anyhow::Result<()> {
 #[tokio::test]
 async fn several_tenants_are_grouped_and_filtered_by_their_label() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
-    // Both have a process with the same labels. One is profiled all the time, and the other for a sixth of it.
+    // Both tenants have a process with the same labels. Tenant a profiles it all the time, and tenant b for a sixth of the time.
     for (tenant, seconds) in [("a", 60), ("b", 10)] {
         let profile = |minute: i64| {
             ProfileBuilder::cpu()

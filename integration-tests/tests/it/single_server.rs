@@ -1,14 +1,14 @@
 //! A server without etcd never silently loses an acknowledged profile when its settings change or a second server starts.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, until};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::s3_server::S3Server;
 
 use crate::admin::admin;
 
 async fn total(server: &Server) -> anyhow::Result<i64> {
-    Ok(flame_sum(&flame(&server.client(), "{}", Range::around_now()).await?))
+    Ok(tree_total(&query_cpu_tree(&server.client(), "{}", TimeRange::around_now()).await?))
 }
 
 async fn push(server: &Server) -> anyhow::Result<()> {
@@ -41,7 +41,7 @@ async fn settings_of_the_log_can_be_changed_and_rolled_back() -> anyhow::Result<
 #[tokio::test]
 async fn a_log_that_is_out_of_reach_is_refused_with_the_remedy() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().flag("log.url=file://disk")).await?;
-    let disk = server.data().with_file_name("disk");
+    let disk = server.data_folder().with_file_name("disk");
     // After a clean shutdown, the log's disk is no longer needed.
     push(&server).await?;
     server.stop().await?;
@@ -63,7 +63,8 @@ async fn a_log_that_is_out_of_reach_is_refused_with_the_remedy() -> anyhow::Resu
 async fn a_second_server_on_a_folder_is_refused_wherever_its_log_is() -> anyhow::Result<()> {
     let first = Server::start(ServerOptions::new().flag("log.url=bucket")).await?;
     for log in ["log.url=bucket", "log.url=file://other"] {
-        let options = ServerOptions::new().flags([log, &format!("storage.filesystem.dir={}", first.data().display())]);
+        let options =
+            ServerOptions::new().flags([log, &format!("storage.filesystem.dir={}", first.data_folder().display())]);
         let refusal = Server::start(options).await.err().context("a refusal")?.to_string();
         ensure!(refusal.contains("another server runs"), "{refusal}");
     }
@@ -79,20 +80,20 @@ async fn a_second_server_on_a_bucket_takes_over_and_the_first_stops_answering() 
     for name in ["all", "another"] {
         push(&old).await?;
         let mut new = Server::prepare(crate::s3::options(&s3.endpoint()).flag(&format!("ring.instance-id={name}")))?;
-        new.begin()?;
+        new.launch_without_waiting()?;
         acknowledged += 1;
         // As in a rolling update, the old server gets pushes until it rejects them.
         while push(&old).await.is_ok() {
             acknowledged += 1;
         }
-        new.until_ready().await?;
+        new.wait_until_ready().await?;
         let refusal = total(&old).await.err().context("a refusal")?.to_string();
         ensure!(refusal.contains("has taken over"), "{refusal}");
-        until("the old one is not ready", async || Ok(old.client().get_status("/ready").await? == 503)).await?;
+        wait_until("the old one is not ready", async || Ok(old.client().get_status("/ready").await? == 503)).await?;
         ensure!(total(&new).await? == acknowledged, "beside the old one");
         old.stop().await?;
         ensure!(total(&new).await? == acknowledged, "after its stop");
-        new.crash().await?;
+        new.kill_and_restart().await?;
         ensure!(total(&new).await? == acknowledged, "after a crash");
         old = new;
     }

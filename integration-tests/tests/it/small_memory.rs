@@ -1,5 +1,5 @@
-//! Promise P5 with a memory limit of 512 MiB. Requests that are small on the wire but huge once decoded are rejected quickly with a
-//! suitable code, and the process neither exceeds the limit nor exits.
+//! Tests promise P5 of `ARCHITECTURE.md` with a memory limit of 512 MiB. Requests that are small on the wire but huge once decoded are
+//! rejected quickly with a suitable code, and the process neither exceeds the limit nor exits.
 
 use std::io::Write as _;
 
@@ -16,7 +16,8 @@ use serde_json::json;
 const MIB: usize = 1 << 20;
 /// The highest resident memory that the process may reach: one eighth below its limit.
 const PEAK_BYTES_MAX: u64 = 448 << 20;
-/// The fresh memory that rejecting one request may touch, in pages of 4 KiB. Decoding the requests whole would touch gigabytes.
+/// How many new memory pages of 4 KiB the server may touch while it rejects one request. Decoding such a request completely would touch
+/// gigabytes.
 const PAGES_MAX: u64 = (512 << 20) / 4096;
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -193,7 +194,7 @@ async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Res
     let begun =
         client.json(&format!("{SERVICE}/ShouldInitiateUpload"), &json!({"file": {"gnuBuildId": "abcd"}})).await?;
     ensure!(begun.1["shouldInitiateUpload"] == true, "{begun:?}");
-    // This is more than the server's memory budget allows, but below the size limit for decompressed sections.
+    // The decompressed section is larger than the server's memory budget allows, but below the size limit for sections.
     let uploaded = client.post("/debuginfo.v1alpha1.DebuginfoService/Upload/abcd", &[], elf(250 * MIB)).await?;
     ensure!(uploaded.0 == 200, "{uploaded:?}");
     let before = server.page_faults()?;
@@ -205,10 +206,10 @@ async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Res
     expect_within_bounds(&server, "debug information").await
 }
 
-/// The agents and users of a large fleet can cause such a burst.
+/// The agents and users of a large fleet can cause a burst of large uploads at the same time.
 #[tokio::test]
 async fn many_large_uploads_at_once_are_taken_or_refused() -> anyhow::Result<()> {
-    let server = start_limited(ServerOptions::new().fast_pushes()).await?;
+    let server = start_limited(ServerOptions::new().high_rate_limits()).await?;
     let client = server.client();
     // Random bytes do not compress, so the body is just as large on the wire.
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;

@@ -1,27 +1,29 @@
-//! Bundled JavaScript gets the names of its authors from an uploaded source map.
+//! Tests that an uploaded source map restores the original function names of bundled JavaScript.
 //!
-//! `testdata/bundle` is a program of ours after `esbuild --bundle --minify --sourcemap` 0.28. The columns are those that Node.js 20 records.
+//! `testdata/bundle` is a sample program, built with esbuild 0.28 and `--bundle --minify --sourcemap`. The column numbers in these tests
+//! are those that Node.js 20 records.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
-use flamelake_integration_tests::server::binary;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, until};
+use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
 const BUNDLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/bundle");
 const MAP: &str = include_str!("../../testdata/bundle/shop.js.map");
 const NAMES: [&str; 4] = ["applyDiscount", "checkOut", "computeTax", "total"];
-/// What `tsc` writes for a file that has only types.
+/// The source map that `tsc` writes for a file that contains only type declarations.
 const EMPTY_MAP: &str =
     r#"{"version":3,"file":"types.js","sourceRoot":"","sources":["../types.ts"],"names":[],"mappings":""}"#;
 
 /// Runs a subcommand of `debuginfo`. Returns its output, or its errors if it fails.
 fn run(server: &Server, verb: &str, arguments: &[&str]) -> anyhow::Result<Result<String, String>> {
-    let output = Command::new(binary()?).args(["debuginfo", verb, "--url", &server.url()]).args(arguments).output()?;
+    let output =
+        Command::new(binary_path()?).args(["debuginfo", verb, "--url", &server.url()]).args(arguments).output()?;
     Ok(match output.status.success() {
         true => Ok(String::from_utf8(output.stdout)?),
         false => Err(String::from_utf8(output.stderr)?),
@@ -42,15 +44,15 @@ fn upload_folder(server: &Server, version: &str, files: &[(&str, &str)]) -> anyh
     run(server, "upload", &[&folder.path().to_string_lossy(), "--service", "shop", "--service-version", version])
 }
 
-/// Returns whether an upload is used, and its note.
-pub(crate) fn describe_use(server: &Server, name: &str) -> anyhow::Result<(bool, String)> {
+/// Returns the `used` flag and the note that `flamelake debuginfo list` shows for the upload with this name.
+pub(crate) fn upload_status(server: &Server, name: &str) -> anyhow::Result<(bool, String)> {
     let listed = run(server, "list", &["--output", "json"])?.map_err(anyhow::Error::msg)?;
     let rows: Vec<Value> = serde_json::from_str(&listed)?;
     let row = rows.iter().find(|row| row["name"] == name).with_context(|| format!("{name} is not in {listed}"))?;
     Ok((row["used"] == true, row["note"].as_str().unwrap_or_default().to_owned()))
 }
 
-/// Pushes a profile of the bundle, and returns the place of each function.
+/// Pushes a profile of the bundle, and returns the source file and line that the server reports for each function.
 async fn push_and_place(server: &Server, version: &str) -> anyhow::Result<BTreeMap<String, String>> {
     let node = |id: u32, name: &str, column: u32, children: &[u32]| {
         let frame =
@@ -99,7 +101,8 @@ async fn a_corrected_map_replaces_the_wrong_one() -> anyhow::Result<()> {
         std::fs::write(folder.path().join("shop.js.map"), text)?;
         upload(&server, &[&folder.path().to_string_lossy(), "--service", "shop", "--service-version", "2"])
     };
-    // Each push adds its names to those of the earlier ones. The names have one length, so the tables have about one size.
+    // The names have equal length, so the two symbol tables have about the same size. The server must still notice that the map was
+    // replaced.
     for name in ["computeOne", "computeTwo"] {
         ensure!(upload_map(&map.replace("computeTax", name))? == Ok(()));
         ensure!(push_and_place(&server, "2").await?.contains_key(name), "{name}");
@@ -211,18 +214,18 @@ async fn the_list_says_whether_a_map_is_used_and_why_not() -> anyhow::Result<()>
     ];
     for (version, is_used, words) in expected {
         let name = format!("shop {version} shop.js.map");
-        let is_reported = async || describe_use(&server, &name).map(|it| it.0 == is_used && it.1.contains(words));
-        until(&format!("{name}: {words}"), is_reported).await?;
+        let is_reported = async || upload_status(&server, &name).map(|it| it.0 == is_used && it.1.contains(words));
+        wait_until(&format!("{name}: {words}"), is_reported).await?;
     }
     Ok(())
 }
 
-/// The minifier of Next.js writes `[function(a){…},a=>{…}]` for two functions that are used once.
+/// The minifier of Next.js drops the names of functions that are used only once, and writes `[function(a){…},a=>{…}]`.
 #[tokio::test]
 async fn a_name_that_the_minifier_dropped_comes_from_the_source_text() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let source = "export function computeTax(item) {}\nexport const applyDiscount = (item) => {};\n";
-    // Column 8 is the keyword, 17 its parameter, and 83 the arrow function.
+    // In the bundle, column 8 is the `function` keyword, column 17 is its parameter, and column 83 is the arrow function.
     let map = json!({"version": 3, "sources": ["prices.js"], "sourcesContent": [source], "names": [], "mappings": "QAAO,SAAoB,kEACE"});
     upload_folder(&server, "1", &[("shop.js.map", &map.to_string())])?.map_err(anyhow::Error::msg)?;
     let places = push_and_place(&server, "1").await?;

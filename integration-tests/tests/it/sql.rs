@@ -1,5 +1,5 @@
-//! Promise P7 for users: `flamelake sql` returns the same results as the server, and does not count rows twice after their blocks were
-//! merged.
+//! Tests promise P7 of `ARCHITECTURE.md` for users: `flamelake sql` returns the same results as the server, and does not count rows twice
+//! after their blocks were merged.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -22,7 +22,7 @@ const TRIES: usize = 300;
 fn flamelake(python: &Path, arguments: &[&str]) -> anyhow::Result<(bool, String, String)> {
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());
-    let output = Command::new(server::binary()?).args(arguments).env("PATH", &path).output()?;
+    let output = Command::new(server::binary_path()?).args(arguments).env("PATH", &path).output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Ok((output.status.success(), text(&output.stdout), text(&output.stderr)))
 }
@@ -73,7 +73,7 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<()> {
 }
 
 fn compare(server: &Server, python: &Path) -> anyhow::Result<()> {
-    let dir = format!("--storage.filesystem.dir={}", server.data().display());
+    let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let url = server.url();
     let sql = |statement: &str| rows(python, &["sql", statement, "--output", "json", &dir]);
     let top = |selector: &str| {
@@ -130,7 +130,7 @@ fn compare(server: &Server, python: &Path) -> anyhow::Result<()> {
 }
 
 fn live_blocks(server: &Server, python: &Path) -> anyhow::Result<String> {
-    let dir = format!("--storage.filesystem.dir={}", server.data().display());
+    let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     Ok(flamelake(python, &["admin", "blocks", "list", "anonymous", &dir])?.1)
 }
 
@@ -142,7 +142,7 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     let mut server = Server::prepare(options)?;
     server.set_flags(&["compactor.compaction-interval=1h".to_owned()]);
     server.launch().await?;
-    let dir = format!("--storage.filesystem.dir={}", server.data().display());
+    let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let (ok, _, said) = flamelake(&python, &["sql", "SELECT 1", &dir])?;
     ensure!(!ok && said.contains("has no live block"), "{said}");
     for round in 0..3 {
@@ -172,7 +172,7 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     server.restart().await?;
     for _ in 0..TRIES {
         if live_blocks(&server, &python)?.contains("1 live blocks") {
-            let folders = std::fs::read_dir(server.data().join("tenants/anonymous/blocks"))?.count();
+            let folders = std::fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?.count();
             ensure!(folders == 4, "the replaced blocks are to lie there still: {folders}");
             return compare(&server, &python);
         }
@@ -185,7 +185,8 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
 fn typed(script: &Path, python: &Path, server: &Server, keys: &str) -> anyhow::Result<String> {
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let home = tempfile::tempdir()?;
-    let command = format!("{} sql --storage.filesystem.dir={}", server::binary()?.display(), server.data().display());
+    let command =
+        format!("{} sql --storage.filesystem.dir={}", server::binary_path()?.display(), server.data_folder().display());
     let mut running = Command::new(script)
         .args(["-qec", &command, "/dev/null"])
         .env("PATH", format!("{bin}:{}", std::env::var("PATH").unwrap_or_default()))
@@ -208,7 +209,7 @@ async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> any
     let Some(script) = tools::program(who, "script", &["--version"]) else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     push_cpu(&server.client(), "just-now", "main 1", now_ns()).await?;
-    let dir = format!("--storage.filesystem.dir={}", server.data().display());
+    let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let count = ["sql", "SELECT count(*) AS n FROM profiles", "--output=csv", &dir];
     let (ok, _, said) = flamelake(&python, &count)?;
     ensure!(!ok && said.contains("no live block") && said.contains("--url"), "{said}");
@@ -226,8 +227,8 @@ async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> any
 async fn who_has_no_duckdb_is_told_where_to_get_one() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     push_round(&server, 0).await?;
-    let dir = format!("--storage.filesystem.dir={}", server.data().display());
-    let output = Command::new(server::binary()?).args(["sql", "SELECT 1", &dir]).env("PATH", "").output()?;
+    let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
+    let output = Command::new(server::binary_path()?).args(["sql", "SELECT 1", &dir]).env("PATH", "").output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(!output.status.success() && said.contains("pip install 'duckdb>=2'"), "{said}");
     Ok(())

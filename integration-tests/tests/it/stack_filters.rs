@@ -1,4 +1,5 @@
-//! Filters of stacks, own code and lines on real profiles. `go tool pprof` is the oracle.
+//! Tests stack filters, the attribution of costs to application code, and costs per line, on real profiles. `go tool pprof` provides the
+//! expected results.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::{push, push_cpu};
-use flamelake_integration_tests::server::binary;
+use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{package_dir, rounds, seeded_rng, shared_path, tools};
 use prost::Message as _;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 const ACTIONS: [&str; 6] = ["focus", "ignore", "hide", "show", "show_from", "prune_from"];
 const SHOP: &str = "../docs/examples/shop.pb.gz";
 
-/// The own and the total cost of each row.
+/// The self and total cost of each function or line, by its name.
 type Table = BTreeMap<String, [i64; 2]>;
 
 fn output_of(command: &mut Command) -> anyhow::Result<String> {
@@ -30,7 +31,7 @@ fn output_of(command: &mut Command) -> anyhow::Result<String> {
 /// Runs a command in the folder that has the source of the example profile.
 fn run(server: &Server, words: &[&str]) -> anyhow::Result<String> {
     output_of(
-        Command::new(binary()?)
+        Command::new(binary_path()?)
             .args(words)
             .args(["--url", &server.url()])
             .current_dir(package_dir().join("../scripts/generate")),
@@ -59,7 +60,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// pprof cleans paths, and its columns do not keep spaces.
+/// Normalises a name for comparison, because pprof simplifies paths and its column output does not preserve spaces.
 fn normal(name: &str) -> String {
     let word =
         |word: &str| Path::new(word.trim_start_matches("./")).components().collect::<PathBuf>().display().to_string();
@@ -90,7 +91,8 @@ fn ensure_same(ours: &Table, theirs: &Table, what: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// pprof cannot read the other formats, so it gets the unfiltered export.
+/// Compares the server's filtered results with those of `go tool pprof`. That tool reads only pprof files, so it gets the server's
+/// unfiltered export of each file.
 async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()> {
     if tools::program(who, "go", &["version"]).is_none() {
         return Ok(());
@@ -223,7 +225,7 @@ async fn each_tenant_of_a_query_has_its_own_corrections() -> anyhow::Result<()> 
 #[tokio::test]
 async fn every_route_filters_or_refuses() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    // The second push adds a stack to symbols whose filtered tree is already kept.
+    // The second push adds a stack after the first query has cached the filtered tree. The next query must include the new stack.
     for (team, folded, sum) in [("a", "main;work 10\nmain;idle 90", 10), ("b", "main;work;more 5", 15)] {
         let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("team", team)];
         push(&server.client(), &push_request(&labels, vec![(cpu_profile(folded, now_ns() - 60_000_000_000), "")]))
@@ -248,7 +250,7 @@ async fn every_route_filters_or_refuses() -> anyhow::Result<()> {
     let (status, answer) =
         server.client().json(method, &json!({ "stackTraceSelector": { "frameFilter": {} } })).await?;
     ensure!(status == 501 && answer.to_string().contains("frameFilter"), "{answer}");
-    // Field 3 within field 7, which is the selector.
+    // This protobuf message sets only field 3 (`frame_filter`) within field 7 (the stack trace selector).
     let (status, _, answer) = server
         .client()
         .post(&format!("/{method}"), &[("content-type", "application/proto")], vec![0x3a, 2, 0x1a, 0])

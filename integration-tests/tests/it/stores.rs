@@ -1,17 +1,18 @@
-//! Promises P1 and P2 on the object stores of other makers: a server with its log in the bucket is killed while it flushes and merges.
+//! Tests promises P1 and P2 of `ARCHITECTURE.md` on object stores of different vendors. A server with its write-ahead log in the bucket is
+//! killed while it flushes and merges.
 
 use anyhow::ensure;
-use flamelake_integration_tests::ledger::Pushers;
-use flamelake_integration_tests::{Server, ServerOptions, until};
+use flamelake_integration_tests::ledger::BackgroundPushers;
+use flamelake_integration_tests::{Server, ServerOptions, wait_until};
 use flamelake_testkit::stores::{Store, StoreKind};
 
 const KILLS: usize = 2;
-/// Number of pushes that are acknowledged between two steps.
+/// How many pushes must be acknowledged before each flush and each kill.
 const PUSHES: usize = 20;
 
-async fn push_more(pushers: &Pushers) -> anyhow::Result<()> {
-    let goal = pushers.ledger().acknowledged() + PUSHES;
-    until("pushes", async || Ok(pushers.ledger().acknowledged() >= goal)).await
+async fn push_more(pushers: &BackgroundPushers) -> anyhow::Result<()> {
+    let goal = pushers.ledger().acknowledged_count() + PUSHES;
+    wait_until("pushes", async || Ok(pushers.ledger().acknowledged_count() >= goal)).await
 }
 
 async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
@@ -22,32 +23,32 @@ async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
         "compactor.compaction-interval=500ms",
         "compactor.blocks-per-merge-max=2",
     ];
-    // Pods often have this variable, which the client for Google Cloud Storage would take for the path of a key.
+    // Pods often have `SERVICE_ACCOUNT` set. The Google Cloud Storage client must not mistake its value for the path of a key file.
     let options =
-        ServerOptions::new().fast_pushes().flags(store.flags()).flags(quick).env("SERVICE_ACCOUNT", "default");
+        ServerOptions::new().high_rate_limits().flags(store.flags()).flags(quick).env("SERVICE_ACCOUNT", "default");
     let mut server = Server::start(options).await?;
-    let pushers = Pushers::start(&server, 3);
+    let pushers = BackgroundPushers::start(&server, 3);
     for _ in 0..KILLS {
         push_more(&pushers).await?;
         server.flush().await?;
         push_more(&pushers).await?;
-        server.crash().await?;
+        server.kill_and_restart().await?;
     }
-    until("a merge", async || {
+    wait_until("a merge", async || {
         push_more(&pushers).await?;
         server.flush().await?;
         Ok(server.metric("flamelake_compactor_merges_total").await? > 0.0)
     })
     .await?;
     let ledger = pushers.stop().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
     server.restart().await?;
-    ledger.verify_at_rest(&server.client()).await?;
+    ledger.verify_with_time_series(&server.client()).await?;
 
     let log = server.log();
     ensure!(log.contains("checking the object store"), "{log}");
     ensure!(log.contains("the bucket keeps old versions:") == (kind == StoreKind::MinioVersioned), "{log}");
-    ensure!(!server.data().exists(), "nothing is written to the machine");
+    ensure!(!server.data_folder().exists(), "nothing is written to the machine");
     let logged_errors = server.logged_errors();
     ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
     Ok(())

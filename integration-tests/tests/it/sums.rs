@@ -1,9 +1,10 @@
-//! The sums of merged days and weeks give the answers of single profiles, for random fleets, ranges and steps, with late rows and deletes.
+//! Tests that the precomputed sums in merged day and week blocks give the same results as single profiles. The tests use random fleets,
+//! ranges and steps, and include late profiles and deletes.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::faults::files;
+use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, until};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
 use flamelake_testkit::{ProfileBuilder, rounds, seeded_rng};
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -13,7 +14,7 @@ use serde_json::Value;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// A profile as the ledger knows it.
+/// The test's own record of a pushed profile, from which it computes the expected results.
 #[derive(Clone, Copy)]
 struct Pushed {
     service: &'static str,
@@ -24,8 +25,8 @@ struct Pushed {
     costs: [i64; 2],
 }
 
-/// Some hours around midnight. `steady` has only pods without a gap. In `mixed`, pod 0 is scraped, pod 1 loses pushes, and `save` has a
-/// sample label.
+/// Generates random profiles of two services for the four hours around midnight. The pods of `steady` are profiled without gaps. In
+/// `mixed`, pod 0 is profiled for 10 s per minute, pod 1 loses some pushes, and `save` has a sample label.
 fn draw_fleet(random: &mut StdRng, midnight_ms: i64) -> Vec<Pushed> {
     let mut all = Vec::new();
     for (service, pod) in ["steady", "mixed"].into_iter().flat_map(|service| (0..5).map(move |pod| (service, pod))) {
@@ -68,7 +69,8 @@ async fn send(servers: &[Server], profiles: &[Pushed], with_states: bool) -> any
     servers[0].flush().await
 }
 
-/// Checks sums against the ledger, and rates against the second server if there is one.
+/// Checks the first server's sums against the pushed profiles in `ledger`, and its rates against those of the second server, if there is
+/// one.
 async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midnight_ms: i64) -> anyhow::Result<()> {
     type Selects = fn(&Pushed) -> bool;
     let selectors: [(&str, Selects); 4] = [
@@ -140,7 +142,8 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
 #[tokio::test]
 async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result<()> {
     let random = &mut seeded_rng("sums_of_days_and_weeks");
-    let options = || ServerOptions::new().fast_pushes().flags(["validation.reject-older-than=0", "retention-period=0"]);
+    let options =
+        || ServerOptions::new().high_rate_limits().flags(["validation.reject-older-than=0", "retention-period=0"]);
     let merging = options().flag("compactor.compaction-interval=100ms").flags(crate::delete::FLAGS);
     let servers =
         [Server::start(merging).await?, Server::start(options().flag("compactor.compaction-interval=1h")).await?];
@@ -149,13 +152,13 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
         draw_fleet(random, midnight_ms).into_iter().partition(|it| it.pod == 3 && random.random_bool(0.05));
     let merged = async |weeks: u32| {
         let line = format!("flamelake_compactor_merges_total{{level=\"3\"}} {weeks}");
-        until("a week", async || Ok(servers[0].client().get_text("/metrics").await?.contains(&line))).await
+        wait_until("a week", async || Ok(servers[0].client().get_text("/metrics").await?.contains(&line))).await
     };
     ensure!(!servers[0].log().contains("cannot export a metric"));
     send(&servers, &ledger, false).await?;
     merged(1).await?;
     for table in ["pushes.parquet", "service_samples.parquet"] {
-        ensure!(files(&servers[0].data())?.iter().any(|file| file.ends_with(table)), "{table}");
+        ensure!(list_files(&servers[0].data_folder())?.iter().any(|file| file.ends_with(table)), "{table}");
     }
     check(&servers, &ledger, random, midnight_ms).await?;
 
@@ -166,7 +169,7 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
     check(&servers, &ledger, random, midnight_ms).await?;
 
     let client = servers[0].client();
-    crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod="2"}"#).await?).await?;
+    crate::delete::wait_for_receipt(&client, &crate::delete::delete(&client, r#"{pod="2"}"#).await?).await?;
     ledger.retain(|it| it.pod != 2);
     check(&servers[..1], &ledger, random, midnight_ms).await
 }
@@ -180,7 +183,8 @@ async fn read(server: &Server, path: &str) -> anyhow::Result<Value> {
 async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
     let random = &mut seeded_rng("hourly_sums");
-    let options = || ServerOptions::new().fast_pushes().flags(["validation.reject-older-than=0", "retention-period=0"]);
+    let options =
+        || ServerOptions::new().high_rate_limits().flags(["validation.reject-older-than=0", "retention-period=0"]);
     let merging = options()
         .flags(["compactor.compaction-interval=100ms", "catalog.upgrade-delay=0s"])
         .flags(crate::delete::FLAGS);
@@ -203,12 +207,13 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     .map(str::to_owned);
     servers[0].set_flags(&flags[..3]);
     servers[0].launch().await?;
-    until("the grace period", async || Ok(servers[0].metric("flamelake_compactor_expired_bytes").await? > 0.0)).await?;
+    wait_until("the grace period", async || Ok(servers[0].metric("flamelake_compactor_expired_bytes").await? > 0.0))
+        .await?;
     ensure!(read(&servers[0], &all).await?["groups_found"] == 5 && !servers[0].log().contains("hourly=true"));
     servers[0].stop().await?;
     servers[0].set_flags(&flags);
     servers[0].launch().await?;
-    until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
+    wait_until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
 
     for _ in 0..rounds(80, 800) {
         let kind = [CPU, "level:cpu:nanoseconds:cpu:nanoseconds"].choose(random).context("type")?;
@@ -245,9 +250,10 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     }
 
     let client = servers[0].client();
-    let kept = crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod!="2"}"#).await?).await?;
+    let kept =
+        crate::delete::wait_for_receipt(&client, &crate::delete::delete(&client, r#"{pod!="2"}"#).await?).await?;
     ensure!(kept.to_string().contains("Hourly sums stay"), "{kept}");
-    crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{version="a"}"#).await?).await?;
+    crate::delete::wait_for_receipt(&client, &crate::delete::delete(&client, r#"{version="a"}"#).await?).await?;
     let total = &read(&servers[0], &all).await?["total"];
     let left = ledger.iter().filter(|it| it.pod > 2);
     ensure!(

@@ -56,7 +56,7 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
     let mut server = Server::prepare(ServerOptions::new().flags(flags))?;
     for task in TASKS {
         server.set_flags(&[format!("testing.panic={task}")]);
-        let status = server.launch_until_death(DEAD_WITHIN).await?;
+        let status = server.launch_and_wait_for_exit(DEAD_WITHIN).await?;
         ensure!(status.code() == Some(1), "{task}: ended with {status}");
         let log = server.log();
         let last = log.lines().rev().find(|line| line.contains("on purpose")).unwrap_or_default();

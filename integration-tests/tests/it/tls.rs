@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server};
 use flamelake_testkit::certificates::Authority;
@@ -39,13 +39,14 @@ fn options(folder: &Path) -> ServerOptions {
 }
 
 async fn sum(client: &Client) -> anyhow::Result<i64> {
-    Ok(flame_sum(&flame(client, "{}", Range::around_now()).await?))
+    Ok(tree_total(&query_cpu_tree(client, "{}", TimeRange::around_now()).await?))
 }
 
 #[tokio::test]
 async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs() -> anyhow::Result<()> {
     let who = "a_cluster_speaks_tls_everywhere";
-    let (Some(first), Some(second)) = (Authority::new(who), Authority::new(who)) else { return Ok(()) };
+    let Some(first) = Authority::new(who) else { return Ok(()) };
+    let Some(second) = Authority::new(who) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     install(folder.path(), &first, "first")?;
     let Some(mut cluster) = Cluster::prepare_with_tls(who, options(folder.path()), &first)? else { return Ok(()) };
@@ -63,12 +64,15 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     install(folder.path(), &second, "second")?;
     let old = first.certificate();
     let new = second.certificate();
-    while Client::trusting(&url, &new)?.get_status("/ready").await.is_err() {
+    while Client::with_ca_certificates(&url, &new)?.get_status("/ready").await.is_err() {
         ensure!(sum(&client).await? == 3, "an open connection was cut");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(Client::trusting(&url, &old)?.get_status("/ready").await.is_err(), "the old certificate is still shown");
-    let client = Client::trusting(&url, &new)?;
+    ensure!(
+        Client::with_ca_certificates(&url, &old)?.get_status("/ready").await.is_err(),
+        "the old certificate is still shown"
+    );
+    let client = Client::with_ca_certificates(&url, &new)?;
     push_cpu(&client, "s", "main;a 4", now_ns()).await?;
     // A restarted process must be able to talk to one that reloaded the files while running.
     cluster.server("ingester-0").restart().await?;
@@ -81,7 +85,7 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     let flags = ["rpc.tls-cert-path", "rpc.tls-key-path"].into_iter().zip(&FILES[1..]);
     let flags: Vec<_> = flags.map(|(key, file)| format!("{key}={}", stranger.path().join(file).display())).collect();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    cluster.add_with("stranger", "distributor", &flags).await?;
+    cluster.add_with_flags("stranger", "distributor", &flags).await?;
     let refused = push_cpu(&cluster.client("stranger"), "s", "main;a 16", now_ns()).await;
     let refused = format!("{:#}", refused.err().unwrap_or_else(|| anyhow::anyhow!("it was taken")));
     ensure!(refused.contains("unavailable"), "{refused}");
@@ -106,7 +110,8 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(
-        server.log().contains("cannot reload an invalid file; its last valid version stays in use") && !server.log().contains("PRIVATE KEY")
+        server.log().contains("cannot reload an invalid file; its last valid version stays in use")
+            && !server.log().contains("PRIVATE KEY")
     );
 
     // A plain HTTP request immediately gets an error that says to use TLS.
@@ -136,7 +141,7 @@ async fn the_commands_speak_tls() -> anyhow::Result<()> {
     let server = Server::start(options).await?;
     let ca = folder.path().join("ca.pem");
     let run = |arguments: &[&Path]| -> anyhow::Result<(bool, String)> {
-        let output = std::process::Command::new(server::binary()?)
+        let output = std::process::Command::new(server::binary_path()?)
             .args(["query", "labels", "--url", &server.url()])
             .args(arguments)
             .output()?;

@@ -187,7 +187,7 @@ async fn one_trace_from_push_to_block_and_one_from_query_to_partial() -> anyhow:
     ensure!(read.attributes.get("block") == Some(&made), "{read:?}");
 
     let openmetrics = [("accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")];
-    let text = String::from_utf8(client.get_with("/metrics", &openmetrics).await?)?;
+    let text = String::from_utf8(client.get_with_headers("/metrics", &openmetrics).await?)?;
     for (trace, route) in [(PUSH.0, "PusherService/Push"), (QUERY.0, "SelectMergeStacktraces")] {
         let exemplar = |line: &str| {
             line.starts_with("flamelake_request_duration_seconds_bucket")
@@ -208,7 +208,7 @@ async fn without_an_endpoint_there_are_no_spans_and_no_exemplars() -> anyhow::Re
     let headers = [("content-type", "application/json"), ("traceparent", header.as_str())];
     server.client().post("/push.v1.PusherService/Push", &headers, b"{}".to_vec()).await?;
     let openmetrics = [("accept", "application/openmetrics-text")];
-    let text = String::from_utf8(server.client().get_with("/metrics", &openmetrics).await?)?;
+    let text = String::from_utf8(server.client().get_with_headers("/metrics", &openmetrics).await?)?;
     ensure!(!text.contains("trace_id") && !text.contains("# EOF"), "{text}");
     Ok(())
 }

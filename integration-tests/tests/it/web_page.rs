@@ -1,4 +1,4 @@
-//! Promise: the server's address opens a web UI that works in a browser and sends no requests to other hosts.
+//! Tests that the server's address opens a web UI that works in a browser and sends no requests to other hosts.
 
 use std::process::Command;
 
@@ -49,19 +49,19 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The views that show a service's profiles, on a server with 1,200 services, or 10,000 in `make test-release`.
+/// Tests the views that show a service's profiles, on a server with 1,200 services, or 10,000 in `make test-release`.
 #[test]
 fn the_page_works_in_a_browser() -> anyhow::Result<()> {
     run_browser_tests("many-services")
 }
 
-/// The remaining views and features. They are a separate test so that both halves run at the same time.
+/// Tests the views and features that the `many-services` project does not cover. This is a separate test so that both run at the same time.
 #[test]
 fn the_rest_of_the_page_works_in_a_browser() -> anyhow::Result<()> {
     run_browser_tests("few-services")
 }
 
-/// The usual tasks stay within their number of clicks, and every view shows the same number for a known load.
+/// Checks that common tasks need no more than a set number of clicks, and that every view shows the same value for a known load.
 #[test]
 fn engineers_need_few_clicks_and_read_one_number() -> anyhow::Result<()> {
     run_browser_tests("tasks")
@@ -109,7 +109,7 @@ fn run_browser_tests(project: &str) -> anyhow::Result<()> {
     let status = node()
         .args([PLAYWRIGHT, "test", "--project", project, "--output"])
         .arg(output.path())
-        .env("FLAMELAKE_BIN", std::path::absolute(server::binary()?)?)
+        .env("FLAMELAKE_BIN", std::path::absolute(server::binary_path()?)?)
         .status()?;
     ensure!(status.success(), "the browser tests of the project {project} failed: see their output");
     Ok(())

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use base64::Engine as _;
-use flamelake_integration_tests::answers::{CPU, Range};
+use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn stacks(service: usize) -> String {
 }
 
 async fn ask(server: &Server, method: &str) -> anyhow::Result<(u16, Value)> {
-    let Range { start_ms, end_ms } = Range::around_now();
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
     let request =
         json!({ "profileTypeID": CPU, "labelSelector": r#"{service_name=~"s.*"}"#, "start": start_ms, "end": end_ms });
     let request = if method == "Diff" { json!({ "left": request, "right": request }) } else { request };
@@ -28,7 +28,7 @@ async fn ask(server: &Server, method: &str) -> anyhow::Result<(u16, Value)> {
 
 #[tokio::test]
 async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<()> {
-    let mut server = Server::start(ServerOptions::new().fast_pushes().flag("compactor.window-grace=30d")).await?;
+    let mut server = Server::start(ServerOptions::new().high_rate_limits().flag("compactor.window-grace=30d")).await?;
     for _ in 0..2 {
         for service in 0..SERVICES {
             push_cpu(&server.client(), &format!("s{service}"), &stacks(service), now_ns()).await?;
@@ -69,16 +69,16 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
         server.metric("flamelake_query_memory_restarts_total").await? > 0.0,
         "the queries were too small to test this"
     );
-    flamelake_integration_tests::until("all is given back", async || {
+    flamelake_integration_tests::wait_until("all is given back", async || {
         Ok(server.metric("flamelake_query_memory_bytes").await? == 0.0)
     })
     .await
 }
 
-/// Every frame is a function of its own, with a long name, so the table of all functions is larger than the memory.
+/// Every stack frame is a distinct function with a long name, so a table of all functions would not fit into the server's memory.
 #[tokio::test]
 async fn a_ranking_of_very_many_functions_stays_within_the_limit() -> anyhow::Result<()> {
-    let mut server = Server::start(ServerOptions::new().fast_pushes().flag("compactor.window-grace=30d")).await?;
+    let mut server = Server::start(ServerOptions::new().high_rate_limits().flag("compactor.window-grace=30d")).await?;
     let package = "example.org/a/package/with/a/long/path".repeat(3);
     for service in 0..SERVICES {
         let frames =
@@ -101,7 +101,7 @@ async fn a_ranking_of_very_many_functions_stays_within_the_limit() -> anyhow::Re
 /// The file mostly repeats the same stacks, so decoding it needs little memory beyond the file itself.
 #[tokio::test]
 async fn the_upload_of_the_web_ui_accepts_a_large_file_that_ingest_accepts() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().fast_pushes().flag("memory.limit=512MiB")).await?;
+    let server = Server::start(ServerOptions::new().high_rate_limits().flag("memory.limit=512MiB")).await?;
     let lines: String = (0..1000).map(|at| format!("main;serve;handle;decode;f{at} 1\n")).collect();
     let file = lines.repeat((20 << 20) / lines.len());
     let (status, _, answer) = server.client().post("/ingest?name=shop.cpu", &[], file.clone().into_bytes()).await?;

@@ -1,4 +1,5 @@
-//! A restore adds what is missing and counts the result, so running it again finishes the job (docs/design/backup.md#counting).
+//! Tests that a restore copies only the missing profiles and counts the result, so that running an interrupted restore again completes it
+//! (docs/design/backup.md#counting).
 
 use super::*;
 
@@ -20,7 +21,7 @@ async fn start_with_profiles() -> anyhow::Result<Server> {
 async fn a_delete_that_was_sent_twice_is_undone() -> anyhow::Result<()> {
     let server = start_with_profiles().await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     let tenant = server.tenant("t");
     run("backup --keep 7d", &storage, &backup).await?;
@@ -40,12 +41,12 @@ async fn a_delete_that_was_sent_twice_is_undone() -> anyhow::Result<()> {
 async fn profiles_that_came_back_and_were_deleted_again_come_back_again() -> anyhow::Result<()> {
     let server = start_with_profiles().await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     let tenant = server.tenant("t");
     run("backup --keep 7d", &storage, &backup).await?;
     let first = delete_now(&tenant, SHOP).await?;
-    // This snapshot is the last before the second delete, but it lacks the profiles.
+    // This will be the newest snapshot before the second delete. It lacks the deleted profiles, so the undo has to use the older snapshot.
     run("backup --keep 7d", &storage, &backup).await?;
     run(&format!("restore t --undo {first}"), &storage, &backup).await?;
     let second = delete_now(&tenant, SHOP).await?;
@@ -57,16 +58,16 @@ async fn profiles_that_came_back_and_were_deleted_again_come_back_again() -> any
 
 #[tokio::test]
 async fn an_interrupted_restore_is_finished_after_pushes_and_a_newer_snapshot() -> anyhow::Result<()> {
-    // The first dies before any block is live, and the second after one.
+    // The first fault kills the restore before it has committed any block, and the second after it has committed a block.
     for fault in ["put samples.parquet abort-after", "put block.json abort-after nth:3"] {
         let server = start_with_profiles().await?;
         let to = tempfile::tempdir()?;
-        let storage = folder(&server.data());
+        let storage = folder(&server.data_folder());
         let backup = folder(to.path());
         run("backup --keep 7d", &storage, &backup).await?;
         erase(&server, "t").await?;
         ensure!(run("restore t", &with_fault(&storage, fault), &backup).await.is_err(), "{fault}");
-        until("a push of its agents", async || Ok(push(&server, "t", "later", 1000).await.is_ok())).await?;
+        wait_until("a push of its agents", async || Ok(push(&server, "t", "later", 1000).await.is_ok())).await?;
         run("backup --keep 7d", &storage, &backup).await?;
         for _ in 0..2 {
             let output = run("restore t", &storage, &backup).await?;
@@ -81,7 +82,7 @@ async fn restored_profiles_that_are_lost_again_are_restored_again() -> anyhow::R
     let flags = ["compactor.retention-grace=0s", "compactor.compaction-interval=1h"];
     let server = Server::start(options().flags(flags)).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     push_cpu(&server.tenant("t"), "shop", "main;work 7", now_ns() - 20 * DAY_NS).await?;
     server.flush().await?;
@@ -90,7 +91,7 @@ async fn restored_profiles_that_are_lost_again_are_restored_again() -> anyhow::R
     for round in 1..=2 {
         manage(&server, "set t retention_period=3d").await?;
         let count_expired = async || server.metric("flamelake_compactor_blocks_expired_total").await;
-        until("the expiry", async || Ok(count_expired().await? == f64::from(round))).await?;
+        wait_until("the expiry", async || Ok(count_expired().await? == f64::from(round))).await?;
         manage(&server, "set t retention_period=90d").await?;
         ensure!(total(&server.tenant("t")).await? == 0);
         let output = run("restore t", &storage, &backup).await?;
@@ -104,12 +105,12 @@ async fn a_backup_leaves_the_snapshot_that_a_restore_is_reading() -> anyhow::Res
     let server = start_with_profiles().await?;
     let to = tempfile::tempdir()?;
     let target = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     run("backup", &storage, &backup).await?;
     let stuck = with_fault(&folder(target.path()), "put samples.parquet hang");
     let back_up_meanwhile = async {
-        until("the restore", async || Ok(target.path().join("last-restore.json").exists())).await?;
+        wait_until("the restore", async || Ok(target.path().join("last-restore.json").exists())).await?;
         delete_now(&server.tenant("t"), SHOP).await?;
         run("backup --replace", &storage, &backup).await
     };

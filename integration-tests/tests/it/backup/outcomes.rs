@@ -1,10 +1,11 @@
-//! Each tenant, place and snapshot has its own outcome, so that one fault does not spread (docs/design/backup.md#taking-a-snapshot).
+//! Tests that a backup succeeds or fails separately for each tenant, backup location and snapshot, so that one fault does not affect the
+//! others (docs/design/backup.md#taking-a-snapshot).
 
 use flamelake_testkit::tools;
 
 use super::*;
 
-/// Returns the alert's series that are above 0, as their labels.
+/// Returns the labels and value of each metric series that reports a failed backup of a tenant.
 async fn list_failures(server: &Server) -> anyhow::Result<Vec<String>> {
     let metrics = server.client().get_text("/metrics").await?;
     let series =
@@ -17,17 +18,19 @@ async fn a_tenant_that_has_lost_all_its_profiles_is_still_backed_up() -> anyhow:
     for way in ["delete", "expiry"] {
         let mut server = Server::start(options().flag("compactor.retention-grace=0s")).await?;
         let to = tempfile::tempdir()?;
-        let storage = folder(&server.data());
+        let storage = folder(&server.data_folder());
         let backup = folder(to.path());
         push_cpu(&server.tenant("trial"), "shop", "main;work 1", now_ns() - 5 * 86_400_000_000_000).await?;
         run("backup --keep 7d", &storage, &backup).await?;
         server.flush().await?;
         if way == "delete" {
-            receipt(&server.tenant("trial"), &delete(&server.tenant("trial"), "{}").await?).await?;
+            wait_for_receipt(&server.tenant("trial"), &delete(&server.tenant("trial"), "{}").await?).await?;
         } else {
             manage(&server, "create trial retention_period=2d").await?;
-            until("the expiry", async || Ok(server.metric("flamelake_compactor_blocks_expired_total").await? > 0.0))
-                .await?;
+            wait_until("the expiry", async || {
+                Ok(server.metric("flamelake_compactor_blocks_expired_total").await? > 0.0)
+            })
+            .await?;
         }
         server.restart().await?;
         for _ in 0..2 {
@@ -35,7 +38,7 @@ async fn a_tenant_that_has_lost_all_its_profiles_is_still_backed_up() -> anyhow:
             server.flush().await?;
             run("backup --keep 7d", &storage, &backup).await?;
         }
-        ensure!(total(&restored("restore", &backup, options()).await?.tenant("trial")).await? == 20, "{way}");
+        ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("trial")).await? == 20, "{way}");
     }
     Ok(())
 }
@@ -44,24 +47,24 @@ async fn a_tenant_that_has_lost_all_its_profiles_is_still_backed_up() -> anyhow:
 async fn a_damaged_tenant_keeps_its_last_state_and_holds_up_no_other() -> anyhow::Result<()> {
     let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for tenant in ["broken", "intact"] {
         push(&server, tenant, "shop", 1).await?;
     }
     run("backup", &storage, &backup).await?;
     server.flush().await?;
-    flip_a_bit(&server.data().join("tenants/broken"), |file| file.ends_with("samples.parquet"))?;
+    flip_a_bit(&server.data_folder().join("tenants/broken"), |file| file.ends_with("samples.parquet"))?;
     for _ in 0..2 {
         push(&server, "intact", "shop", 10).await?;
         expect_refusal("backup", &storage, &backup, "the backup of broken has failed").await?;
     }
-    until("the alert", async || Ok(!list_failures(&server).await?.is_empty())).await?;
+    wait_until("the alert", async || Ok(!list_failures(&server).await?.is_empty())).await?;
     let failures = list_failures(&server).await?;
     ensure!(failures.len() == 1 && failures[0].contains(r#"tenant="broken""#), "{failures:?}");
 
     let mut copy = Server::prepare(options())?;
-    let output = run("restore", &folder(&copy.data()), &backup).await?;
+    let output = run("restore", &folder(&copy.data_folder()), &backup).await?;
     ensure!(output.contains("broken: the backup run for this snapshot could not copy it"), "{output}");
     copy.launch().await?;
     ensure!((total(&copy.tenant("broken")).await?, total(&copy.tenant("intact")).await?) == (1, 21));
@@ -76,14 +79,14 @@ async fn a_restore_finishes_the_tenants_after_a_failed_one() -> anyhow::Result<(
     for tenant in ["broken", "intact"] {
         push(&server, tenant, "shop", 1).await?;
     }
-    run("backup", &folder(&server.data()), &backup).await?;
+    run("backup", &folder(&server.data_folder()), &backup).await?;
     flip_a_bit(&to.path().join("tenants/broken"), |file| file.ends_with("samples.parquet"))?;
     for (words, is_running) in [("restore", false), ("restore broken intact", true)] {
         let mut copy = Server::prepare(options())?;
         if is_running {
             copy.launch().await?;
         }
-        expect_refusal(words, &folder(&copy.data()), &backup, "the restore of broken is incomplete").await?;
+        expect_refusal(words, &folder(&copy.data_folder()), &backup, "the restore of broken is incomplete").await?;
         if !is_running {
             copy.launch().await?;
         }
@@ -96,18 +99,18 @@ async fn a_restore_finishes_the_tenants_after_a_failed_one() -> anyhow::Result<(
 async fn the_success_of_one_job_leaves_the_alert_of_another() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     let places = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let [unmounted, second] = ["unmounted/backup", "second"].map(|name| folder(&places.path().join(name)));
     push(&server, "team-a", "shop", 1).await?;
     fs::write(places.path().join("unmounted"), "")?;
     ensure!(run("backup", &storage, &unmounted).await.is_err());
     run("backup team-a", &storage, &second).await?;
     let read = async |name: &str| server.metric(&format!("flamelake_backup_{name}_timestamp_seconds")).await;
-    until("the second job", async || Ok(read("tenant_last_success").await? > 0.0)).await?;
+    wait_until("the second job", async || Ok(read("tenant_last_success").await? > 0.0)).await?;
     ensure!(read("last_failure").await? > 0.0 && read("last_success").await? == 0.0);
 
     ensure!(run("backup --no-alerts", &storage, &unmounted).await.is_err());
-    until("the end of the alert", async || Ok(read("last_failure").await? == 0.0)).await?;
+    wait_until("the end of the alert", async || Ok(read("last_failure").await? == 0.0)).await?;
     ensure!(read("last_success").await? > 0.0);
     Ok(())
 }
@@ -116,7 +119,7 @@ async fn the_success_of_one_job_leaves_the_alert_of_another() -> anyhow::Result<
 async fn a_run_for_some_tenants_keeps_the_others_unless_they_are_erased() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for tenant in ["listed", "erased", "weekly"] {
         push(&server, tenant, "shop", 1).await?;
@@ -132,7 +135,7 @@ async fn a_run_for_some_tenants_keeps_the_others_unless_they_are_erased() -> any
     }
     ensure!(run("snapshots weekly --output json", &Vec::new(), &backup).await? == weekly);
     let is_of_erased = |file: &std::path::PathBuf| file.to_string_lossy().contains("/erased/");
-    ensure!(!files(to.path())?.iter().any(is_of_erased));
+    ensure!(!list_files(to.path())?.iter().any(is_of_erased));
     Ok(())
 }
 
@@ -141,20 +144,20 @@ async fn a_damaged_newest_index_leaves_the_older_snapshots_usable() -> anyhow::R
     for owner in ["t", "@directory"] {
         let server = Server::start(options()).await?;
         let to = tempfile::tempdir()?;
-        let storage = folder(&server.data());
+        let storage = folder(&server.data_folder());
         let backup = folder(to.path());
         for night in 0..2 {
             push(&server, "t", "shop", 1).await?;
             manage(&server, &format!("create customer-{night}")).await?;
             run("backup --keep 7d", &storage, &backup).await?;
         }
-        let newest = files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?;
+        let newest = list_files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?;
         let manifest: Value = serde_json::from_slice(&fs::read(newest)?)?;
         let part = if owner == "t" { &manifest["tenants"]["t"] } else { &manifest["directory"] };
         let index = part["index"].as_str().context("an index")?;
         flip_a_bit(to.path(), |file| file.ends_with(index))?;
         let words = format!("restore --at {}", list_times(&backup).await?[0]);
-        ensure!(total(&restored(&words, &backup, options()).await?.tenant("t")).await? == 1, "{owner}");
+        ensure!(total(&restore_and_start(&words, &backup, options()).await?.tenant("t")).await? == 1, "{owner}");
     }
     Ok(())
 }
@@ -166,9 +169,9 @@ async fn one_run_with_a_wrong_clock_neither_removes_snapshots_nor_stops_their_re
     let to = tempfile::tempdir()?;
     push(&server, "t", "shop", 1).await?;
     let back_up_on = async |day: i64| {
-        let mut command = tokio::process::Command::new(server::binary()?);
+        let mut command = tokio::process::Command::new(server::binary_path()?);
         command.args(["admin", "backup", "--keep", "60h"]);
-        command.arg(format!("--storage.filesystem.dir={}", server.data().display()));
+        command.arg(format!("--storage.filesystem.dir={}", server.data_folder().display()));
         command.arg(format!("--backup.filesystem.dir={}", to.path().display()));
         command.env("LD_PRELOAD", &library).env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("NO_FAKE_STAT", "1");
         command.env("FAKETIME", format!("{:+}", day * 86_400 + tools::clock_shift_s()));

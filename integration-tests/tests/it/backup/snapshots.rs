@@ -1,4 +1,4 @@
-//! The way back to an earlier snapshot: after a wrong delete, with damage in the backup, and into a running installation.
+//! Tests restoring an earlier snapshot: after a mistaken delete, from a damaged backup, and into a running installation.
 
 use super::*;
 
@@ -14,32 +14,35 @@ async fn read_theme(client: &Client) -> anyhow::Result<Value> {
 }
 
 fn has_text(root: &Path, text: &str) -> anyhow::Result<bool> {
-    Ok(files(root)?.into_iter().filter_map(|file| fs::read_to_string(file).ok()).any(|content| content.contains(text)))
+    Ok(list_files(root)?
+        .into_iter()
+        .filter_map(|file| fs::read_to_string(file).ok())
+        .any(|content| content.contains(text)))
 }
 
 #[tokio::test]
 async fn a_backup_does_not_follow_a_delete_of_most_profiles_unasked() -> anyhow::Result<()> {
     let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for value in [1, 2, 4] {
         push(&server, "t", "shop", value).await?;
     }
     run("backup", &storage, &backup).await?;
     delete_now(&server.tenant("t"), "{}").await?;
-    // More new profiles than old ones must not hide the loss.
+    // The backup must notice that the old profiles are gone, even though the tenant now has more profiles than before.
     for value in 10..14 {
         push(&server, "t", "cart", value).await?;
     }
     expect_refusal("backup", &storage, &backup, "would drop 3 of the 3 profiles").await?;
-    ensure!(fs::read_to_string(server.data().join("last-backup.json"))?.contains(r#""failed_at_ms":1"#));
-    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 7);
+    ensure!(fs::read_to_string(server.data_folder().join("last-backup.json"))?.contains(r#""failed_at_ms":1"#));
+    ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("t")).await? == 7);
     run("backup --replace", &storage, &backup).await?;
-    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 46);
+    ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("t")).await? == 46);
     ensure!(list_times(&backup).await?.len() == 1 && !has_text(&to.path().join("tenants"), "shop")?);
     ensure!(!has_text(&to.path().join("objects/t"), r#"service_name\":\"shop"#)?);
-    // A snapshot stays until its successor is as old as --keep says.
+    // A snapshot is kept until the next newer snapshot is older than the `--keep` duration.
     for (keep, snapshots) in [("7d", 2), ("7d", 3), ("1ms", 2), ("0", 1)] {
         run(&format!("backup --keep {keep}"), &storage, &backup).await?;
         ensure!(list_times(&backup).await?.len() == snapshots, "{keep}");
@@ -51,7 +54,7 @@ async fn a_backup_does_not_follow_a_delete_of_most_profiles_unasked() -> anyhow:
 async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undone() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     let tenant = server.tenant("t");
     for (service, value) in [("shop", 1), ("secret", 10), ("cart", 100)] {
@@ -59,15 +62,15 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
     }
     set_theme(&tenant, "dark").await?;
     let document = "tenants/t/adhoc/notes";
-    let plain = server.data().join("tenants/t/adhoc");
+    let plain = server.data_folder().join("tenants/t/adhoc");
     fs::create_dir_all(&plain)?;
-    fs::write(server.data().join(document), "first draft")?;
+    fs::write(server.data_folder().join(document), "first draft")?;
     run("backup --keep 7d", &storage, &backup).await?;
     let right = delete_now(&tenant, r#"{service_name="secret"}"#).await?;
     let wrong = delete_now(&tenant, r#"{service_name="cart"}"#).await?;
     push(&server, "t", "cart", 1000).await?;
     set_theme(&tenant, "light").await?;
-    fs::write(server.data().join(document), "the second draft")?;
+    fs::write(server.data_folder().join(document), "the second draft")?;
     run("backup --keep 7d", &storage, &backup).await?;
     fs::remove_dir_all(&plain)?;
     ensure!(run("backup", &storage, &backup).await?.contains("--keep 0 removes them"));
@@ -83,18 +86,18 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
         (format!("restore --undo {wrong}"), 101, "dark", Some("first draft")),
     ];
     for (words, sum, theme, notes) in expected {
-        let mut copy = restored(&words, &backup, options()).await?;
+        let mut copy = restore_and_start(&words, &backup, options()).await?;
         ensure!(
             (total(&copy.tenant("t")).await?, read_theme(&copy.tenant("t")).await?) == (sum, json!(theme)),
             "{words}"
         );
-        ensure!(fs::read_to_string(copy.data().join(document)).ok().as_deref() == notes, "{words}");
+        ensure!(fs::read_to_string(copy.data_folder().join(document)).ok().as_deref() == notes, "{words}");
         // Neither a later push nor a lost catalog changes what the deletes have removed.
         push(&copy, "t", "secret", 20_000).await?;
-        ensure!(receipt(&copy.tenant("t"), &right).await?["profiles"] == 1, "{words}");
+        ensure!(wait_for_receipt(&copy.tenant("t"), &right).await?["profiles"] == 1, "{words}");
         ensure!(copy.logged_errors().is_empty(), "{words}: {:?}", copy.logged_errors());
         copy.stop().await?;
-        fs::remove_dir_all(copy.data().join("tenants/t/catalog"))?;
+        fs::remove_dir_all(copy.data_folder().join("tenants/t/catalog"))?;
         copy.launch().await?;
         ensure!(total(&copy.tenant("t")).await? == sum + 20_000, "{words}");
     }
@@ -107,10 +110,10 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
         expect_refusal(&words, &folder(empty.path()), &backup, why).await?;
     }
 
-    // The storage that went back in time continues the same backup, once.
-    let copy = restored(&format!("restore --undo {wrong}"), &backup, options()).await?;
-    run("backup --keep 0", &folder(&copy.data()), &backup).await?;
-    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 101);
+    // A storage that was restored to an earlier state can write its next snapshot to the same backup.
+    let copy = restore_and_start(&format!("restore --undo {wrong}"), &backup, options()).await?;
+    run("backup --keep 0", &folder(&copy.data_folder()), &backup).await?;
+    ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("t")).await? == 101);
     ensure!(list_times(&backup).await?.len() == 1 && !has_text(to.path(), "second draft")?);
     Ok(())
 }
@@ -119,7 +122,7 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
 async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     let record = json!({"limits": {"retention_period": "400d"}}).to_string();
     reqwest::Client::new()
@@ -131,14 +134,15 @@ async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
     push(&server, "t", "shop", 3).await?;
     set_theme(&server.tenant("t"), "dark").await?;
     run("backup", &storage, &backup).await?;
-    // Each run reads the tenants and tokens. Only --verify finds other damage that has left no trace.
+    // Every backup run reads the tenant and token records, so it notices damage there. Silent damage to other files is found only with
+    // `--verify`.
     for (name, words) in
         [("/admin/changes/", "backup"), ("/settings/", "backup --verify"), ("samples.parquet", "backup --verify")]
     {
         flip_a_bit(to.path(), |file| file.contains(name))?;
         expect_refusal("restore", &folder(tempfile::tempdir()?.path()), &backup, "checksum differs").await?;
         run(words, &storage, &backup).await?;
-        let copy = restored("restore", &backup, options()).await?;
+        let copy = restore_and_start("restore", &backup, options()).await?;
         ensure!(
             (total(&copy.tenant("t")).await?, read_theme(&copy.tenant("t")).await?) == (3, json!("dark")),
             "{name}"
@@ -147,14 +151,17 @@ async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
 
     run("backup --keep 7d", &storage, &backup).await?;
     let times = list_times(&backup).await?;
-    let newest = files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?;
+    let newest = list_files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?;
     flip_a_bit(to.path(), |file| Path::new(file) == newest)?;
     expect_refusal("restore", &folder(tempfile::tempdir()?.path()), &backup, "choose an earlier snapshot").await?;
-    ensure!(total(&restored(&format!("restore --at {}", times[0]), &backup, options()).await?.tenant("t")).await? == 3);
+    ensure!(
+        total(&restore_and_start(&format!("restore --at {}", times[0]), &backup, options()).await?.tenant("t")).await?
+            == 3
+    );
     expect_refusal("backup --keep 7d", &storage, &backup, "remove it with --replace").await?;
     run("backup --replace", &storage, &backup).await?;
 
-    flip_a_bit(&server.data(), |file| file.contains("/admin/changes/"))?;
+    flip_a_bit(&server.data_folder(), |file| file.contains("/admin/changes/"))?;
     expect_refusal("backup --replace", &storage, &backup, "tenants and tokens cannot be read").await
 }
 
@@ -162,14 +169,14 @@ async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
 async fn backups_at_the_same_time_take_turns() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for round in 1..=3 {
         for tenant in ["a", "b", "c"] {
             push(&server, tenant, "shop", 1).await?;
         }
         futures::future::try_join_all((0..3).map(|_| run("backup", &storage, &backup))).await?;
-        ensure!(total(&restored("restore", &backup, options()).await?.tenant("b")).await? == round);
+        ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("b")).await? == round);
     }
     Ok(())
 }
@@ -178,19 +185,19 @@ async fn backups_at_the_same_time_take_turns() -> anyhow::Result<()> {
 async fn a_tenant_that_the_storage_has_lost_stays_in_the_backup() -> anyhow::Result<()> {
     let mut server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for tenant in ["lost", "kept"] {
         push(&server, tenant, "shop", 5).await?;
     }
     server.stop().await?;
     run("backup", &storage, &backup).await?;
-    fs::remove_dir_all(server.data().join("tenants/lost"))?;
+    fs::remove_dir_all(server.data_folder().join("tenants/lost"))?;
     ensure!(run("backup", &storage, &backup).await?.contains("its backup stays"));
     run("backup kept", &storage, &backup).await?;
     let other = Server::start(options()).await?;
     push(&other, "kept", "shop", 6).await?;
-    run("backup kept --replace", &folder(&other.data()), &backup).await?;
+    run("backup kept --replace", &folder(&other.data_folder()), &backup).await?;
     run("restore lost", &storage, &backup).await?;
     server.launch().await?;
     ensure!(total(&server.tenant("lost")).await? == 5);
@@ -201,7 +208,7 @@ async fn a_tenant_that_the_storage_has_lost_stays_in_the_backup() -> anyhow::Res
 async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_once() -> anyhow::Result<()> {
     let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
     let to = tempfile::tempdir()?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for value in [1, 10, 100] {
         push(&server, "t", "shop", value).await?;
@@ -211,7 +218,7 @@ async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_on
     run("backup", &storage, &backup).await?;
     let id = delete_now(&server.tenant("t"), r#"{service_name="shop"}"#).await?;
     let undo = format!("restore t --undo {id}");
-    // These end among the tables, between `block.json` and the commit, and after a commit.
+    // These faults kill the restore while it writes a block's tables, between `block.json` and the catalog commit, and after a commit.
     for fault in ["put samples.parquet abort-after", "put block.json abort-after", "create /catalog/ abort-after"] {
         ensure!(run(&undo, &with_fault(&storage, fault), &backup).await.is_err(), "{fault}");
     }
@@ -220,9 +227,9 @@ async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_on
         ensure!(total(&server.tenant("t")).await? == 111_111);
     }
     ensure!(server.tenant("t").get_text(&format!("/api/v1/delete/{id}")).await?.contains("undone_at_ms"));
-    receipt(&server.tenant("t"), &id).await?;
+    wait_for_receipt(&server.tenant("t"), &id).await?;
 
-    // The same mistake again, with no backup in between.
+    // Delete the restored profiles again without taking a backup in between. This second delete can be undone too.
     let again = delete_now(&server.tenant("t"), r#"{service_name=~"shop|cart"}"#).await?;
     run(&format!("restore t --undo {again}"), &storage, &backup).await?;
     ensure!(
@@ -231,7 +238,7 @@ async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_on
         server.logged_errors()
     );
     run("backup", &storage, &backup).await?;
-    ensure!(total(&restored("restore", &backup, options()).await?.tenant("t")).await? == 111_111);
+    ensure!(total(&restore_and_start("restore", &backup, options()).await?.tenant("t")).await? == 111_111);
     Ok(())
 }
 
@@ -247,15 +254,15 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
     ];
     let Some(mut cluster) = Cluster::prepare(who, options().flags(quick))? else { return Ok(()) };
     for name in ["a", "b"] {
-        cluster.add_with(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
+        cluster.add_with_flags(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
     }
     let clients = |tenant: &str| ["a", "b"].map(|name| cluster.client(name).with_tenant(tenant));
     let to = tempfile::tempdir()?;
     let [acme, other_front] = clients("acme");
     let storage = bucket(&minio);
     let backup = folder(to.path());
-    let pushers = Pushers::start_on(&clients("neighbour"), 0);
-    until("a push of the neighbour", async || Ok(pushers.ledger().acknowledged() > 0)).await?;
+    let pushers = BackgroundPushers::start_on(&clients("neighbour"), 0);
+    wait_until("a push of the neighbour", async || Ok(pushers.ledger().acknowledged_count() > 0)).await?;
     let is_restored = std::cell::Cell::new(false);
     let query_neighbour = async {
         while !is_restored.get() {
@@ -288,6 +295,6 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
     };
     futures::try_join!(query_neighbour, story)?;
     let ledger = pushers.stop().await?;
-    ensure!(ledger.acknowledged() == ledger.sent(), "a push of the neighbour has failed");
+    ensure!(ledger.acknowledged_count() == ledger.sent_count(), "a push of the neighbour has failed");
     cluster.expect_no_repairs()
 }

@@ -6,18 +6,19 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_testkit::ProfileBuilder;
 
 use super::installation::{HALF_HOUR_MS, Installation, Token, get_json};
-use super::model::{Delete, Model, Name, Profile, Retention, Selection, Tenant, neighbour_of};
+use super::model::{Delete, Model, Name, Profile, Retention, Selection, Tenant, other_tenant};
 use super::story::{Action, Step};
-use crate::delete::receipt;
+use crate::delete::wait_for_receipt;
 
 fn to_limits(Retention { days, hourly_days }: Retention) -> String {
     format!("retention_period={days}d hourly_retention_period={hourly_days}d")
 }
 
 impl Installation {
+    /// Executes one step on the server, with its interruption and repetition, and applies it to the model.
     pub(super) async fn play(&mut self, step: &Step, model: &mut Model) -> anyhow::Result<()> {
-        if step.action.is_copy() {
-            self.play_copy(step, model).await?;
+        if step.action.is_backup_or_restore() {
+            self.play_backup_or_restore(step, model).await?;
         } else {
             self.perform(&step.action, step.interruption.is_some(), model).await?;
             if step.is_repeated {
@@ -30,9 +31,9 @@ impl Installation {
 
     async fn repeat(&mut self, action: &Action, model: &mut Model) -> anyhow::Result<()> {
         match *action {
-            // The model has no second life for these.
+            // Repeating a create or an erase has no further effect, so run only the command and leave the model unchanged.
             Action::Create(name, retention) => {
-                self.admin(&format!("tenants create {name} {}", to_limits(retention))).await?.succeeded().map(drop)
+                self.admin(&format!("tenants create {name} {}", to_limits(retention))).await?.expect_success().map(drop)
             }
             Action::Erase(name) => self.erase(name).await,
             _ => self.perform(action, false, model).await,
@@ -42,7 +43,7 @@ impl Installation {
     async fn perform(&mut self, action: &Action, kills_server: bool, model: &mut Model) -> anyhow::Result<()> {
         match *action {
             Action::Create(name, retention) => {
-                self.admin(&format!("tenants create {name} {}", to_limits(retention))).await?.succeeded()?;
+                self.admin(&format!("tenants create {name} {}", to_limits(retention))).await?.expect_success()?;
                 model.create(name, retention);
                 self.create_token(name, model).await?;
             }
@@ -51,7 +52,7 @@ impl Installation {
             Action::ShadowNeighbour(name, token) => self.shadow_neighbour(name, token).await?,
             Action::Revoke(token) => {
                 let Token { tenant, name, .. } = &self.tokens[token];
-                self.admin(&format!("tokens revoke {name} --for {tenant}")).await?.succeeded()?;
+                self.admin(&format!("tokens revoke {name} --for {tenant}")).await?.expect_success()?;
                 model.live.revoke(token);
             }
             Action::Push(name, ref profiles) => self.push(name, profiles, model.tenant(name)).await?,
@@ -67,23 +68,25 @@ impl Installation {
                 }
             }
             Action::Suspend(name) => {
-                self.admin(&format!("tenants suspend {name}")).await?.succeeded()?;
+                self.admin(&format!("tenants suspend {name}")).await?.expect_success()?;
                 model.tenant(name).is_suspended = true;
                 model.suspended_once.insert(model.live.tenants[name].customer);
             }
             Action::Remove(name) => {
-                self.admin(&format!("tenants remove {name}")).await?.succeeded()?;
+                self.admin(&format!("tenants remove {name}")).await?.expect_success()?;
                 model.tenant(name).is_removing = true;
             }
             Action::Resume(name) => {
-                self.admin(&format!("tenants resume {name}")).await?.succeeded()?;
+                self.admin(&format!("tenants resume {name}")).await?.expect_success()?;
                 let tenant = model.tenant(name);
-                (tenant.is_suspended, tenant.is_removing) = (tenant.is_suspended && tenant.is_removing, false);
+                // Resuming cancels a pending removal if there is one, and otherwise lifts the suspension.
+                tenant.is_suspended &= tenant.is_removing;
+                tenant.is_removing = false;
             }
             Action::Erase(name) => {
                 if kills_server {
-                    self.admin(&format!("tenants remove {name} --grace 0s --yes")).await?.succeeded()?;
-                    self.server.crash().await?;
+                    self.admin(&format!("tenants remove {name} --grace 0s --yes")).await?.expect_success()?;
+                    self.server.kill_and_restart().await?;
                 }
                 model.live.erase(name);
                 return self.erase(name).await;
@@ -91,19 +94,20 @@ impl Installation {
             _ => anyhow::bail!("{action:?} is a backup or a restore"),
         }
         if kills_server {
-            self.server.crash().await?;
+            self.server.kill_and_restart().await?;
         }
         Ok(())
     }
 
+    /// Removes a tenant without a grace period, and waits until its data is erased.
     pub(super) async fn erase(&self, name: Name) -> anyhow::Result<()> {
-        self.admin(&format!("tenants remove {name} --grace 0s --yes --wait")).await?.succeeded().map(drop)
+        self.admin(&format!("tenants remove {name} --grace 0s --yes --wait")).await?.expect_success().map(drop)
     }
 
     async fn create_token(&mut self, tenant: Name, model: &mut Model) -> anyhow::Result<()> {
         let name = format!("token-{}", self.tokens.len());
         let printed = self.admin(&format!("tokens create {name} --for {tenant} --right query,admin")).await?;
-        self.add_token(Token { tenant, name, secret: printed.succeeded()?.trim().to_owned() }, model);
+        self.add_token(Token { tenant, name, secret: printed.expect_success()?.trim().to_owned() }, model);
         Ok(())
     }
 
@@ -112,7 +116,7 @@ impl Installation {
         let name = format!("ci-{}", earlier.count());
         let words = format!("tokens create {name} --for {tenant} --right query,admin");
         let printed = self.admin_with(&self.tokens[author].secret, &words).await?;
-        self.add_token(Token { tenant, name, secret: printed.succeeded()?.trim().to_owned() }, model);
+        self.add_token(Token { tenant, name, secret: printed.expect_success()?.trim().to_owned() }, model);
         Ok(())
     }
 
@@ -122,11 +126,12 @@ impl Installation {
         self.tokens.push(token);
     }
 
-    /// The checks name the tenant in each request, so they fail if this has any effect on it.
+    /// Creates a token whose secret is the other tenant's name. The checks send that name in each request, so they fail if the token
+    /// affects the other tenant.
     async fn shadow_neighbour(&self, tenant: Name, author: usize) -> anyhow::Result<()> {
-        let file = self.write_file("secret", neighbour_of(tenant))?;
+        let file = self.write_file("secret", other_tenant(tenant))?;
         let words = format!("tokens create shadow --for {tenant} --right push --from-file {}", file.display());
-        self.admin_with(&self.tokens[author].secret, &words).await?.succeeded().map(drop)
+        self.admin_with(&self.tokens[author].secret, &words).await?.expect_success().map(drop)
     }
 
     async fn push(&self, name: Name, profiles: &[Profile], tenant: &mut Tenant) -> anyhow::Result<()> {
@@ -163,14 +168,15 @@ impl Installation {
         let ids = listed["deletes"].as_array().into_iter().flatten().filter_map(|delete| delete["id"].as_str());
         let id = ids.max().with_context(|| format!("no delete: {outcome:?}"))?;
         if kills_server {
-            self.server.crash().await?;
-            receipt(&self.as_tenant(name), id).await?;
+            self.server.kill_and_restart().await?;
+            wait_for_receipt(&self.as_tenant(name), id).await?;
             outcome = self.admin(&format!("delete show {id} --tenant {name}")).await?;
         }
         let status = get_json(&self.as_tenant(name), &format!("/api/v1/delete/{id}")).await?;
         let removed = tenant.apply_delete(Delete { id: id.to_owned(), selection, is_undone: false });
         ensure!(status["receipt"]["profiles"] == removed.len(), "the receipt should count {removed:?}: {status}");
-        // A sum does not show whether it has a matching profile, so the server may also admit to one that it does not have.
+        // The server cannot see whether an hourly sum contains a matching profile. It may therefore report remaining data even if no such
+        // profile exists.
         let admits = [outcome.code != Some(0), status["receipt"].get("kept").is_some()];
         let left = tenant.count(selection);
         ensure!(
@@ -179,7 +185,7 @@ impl Installation {
             outcome.stderr
         );
         ensure!(
-            tenant.has_divided_sum(selection) || admits == [false; 2],
+            tenant.has_split_hourly_sum(selection) || admits == [false; 2],
             "nothing is left, but {outcome:?}, {status}"
         );
         Ok(())

@@ -1,14 +1,14 @@
-//! Compares what the operator and each tenant can see with the model.
+//! Compares the state that the operator and each tenant can observe with the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::flame;
-use flamelake_integration_tests::until;
+use flamelake_integration_tests::answers::query_cpu_tree;
+use flamelake_integration_tests::wait_until;
 use serde_json::{Value, json};
 
 use super::installation::{DAY_MS, Installation, Token, get_json};
-use super::model::{AGES_DAYS, Form, Name, Selection, State, TENANTS, Tenant};
+use super::model::{AGES_DAYS, Name, Selection, StorageState, StoredForm, TENANTS, Tenant};
 
 /// Formats the month of a time as `2026-12`.
 fn to_month(time_ms: i64) -> String {
@@ -20,7 +20,8 @@ fn to_month(time_ms: i64) -> String {
 }
 
 impl Installation {
-    pub(super) async fn compare(&self, state: &State) -> anyhow::Result<()> {
+    /// Checks the state, retention, profiles and usage of each tenant, and the validity of each token, against the model.
+    pub(super) async fn compare(&self, state: &StorageState) -> anyhow::Result<()> {
         for name in TENANTS {
             let shown = get_json(&self.operator(), &format!("/api/v1/admin/tenants/{name}")).await?;
             let actual = shown["state"].as_str().unwrap_or("removed");
@@ -40,7 +41,8 @@ impl Installation {
         self.compare_tokens(state).await
     }
 
-    /// Waits until no block has an age or a form that the model lacks. Blocks that are missing are left to the queries.
+    /// Waits until the retention has been applied: each block's age and form (single profiles or hourly sums) also occurs in the model.
+    /// Missing blocks are detected by the queries that follow.
     async fn wait_for_retention(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
         let expected = BTreeSet::from_iter(tenant.rows.iter().map(|(profile, form)| (profile.age_days, *form)));
         let mut stored = None;
@@ -48,18 +50,18 @@ impl Installation {
             stored = self.read_blocks(name).await.ok();
             Ok(stored.as_ref().is_some_and(|stored| stored.is_subset(&expected)))
         };
-        let waited = until("the retention", is_applied).await;
+        let waited = wait_until("the retention", is_applied).await;
         waited.with_context(|| format!("{name} has blocks of {stored:?}, not {expected:?}"))
     }
 
-    /// Returns the age and the form of the live blocks. It fails if one is merged meanwhile.
-    async fn read_blocks(&self, name: Name) -> anyhow::Result<BTreeSet<(i64, Form)>> {
-        let folder = self.server.data().join("tenants").join(name).join("blocks");
-        let listed = self.inspect(&format!("blocks list {name}")).await?.succeeded()?;
+    /// Returns the age in days and the form of each live block. Fails if a block is merged away while it is being read.
+    async fn read_blocks(&self, name: Name) -> anyhow::Result<BTreeSet<(i64, StoredForm)>> {
+        let folder = self.server.data_folder().join("tenants").join(name).join("blocks");
+        let listed = self.admin_on_storage(&format!("blocks list {name}")).await?.expect_success()?;
         let ids = listed.lines().filter_map(|line| line.split(' ').next().filter(|word| word.len() == 26));
         let describe = |id: &str| {
             let block: Value = serde_json::from_slice(&std::fs::read(folder.join(id).join("block.json"))?)?;
-            let form = if block["is_hourly"] == true { Form::Summed } else { Form::Single };
+            let form = if block["is_hourly"] == true { StoredForm::Summed } else { StoredForm::Single };
             Ok((self.age_days(block["min_time_ns"].as_i64().context("time")? / 1_000_000), form))
         };
         ids.map(describe).collect()
@@ -68,7 +70,7 @@ impl Installation {
     async fn compare_profiles(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
         let client = self.as_tenant(name);
         let range = self.all_time();
-        let tree = flame(&client, "{}", range).await?;
+        let tree = query_cpu_tree(&client, "{}", range).await?;
         let actual = BTreeMap::from_iter(tree.into_iter().map(|(function, (total, _))| (function, total / 10_000_000)));
         let expected = BTreeMap::from_iter(tenant.rows.keys().map(|it| (format!("f{}", it.number), it.number)));
         ensure!(actual == expected, "{name} has the profiles {:?}, not {:?}", actual.values(), expected.values());
@@ -81,7 +83,8 @@ impl Installation {
         Ok(())
     }
 
-    /// An answer is exact, unless it would have to divide an hourly sum and says so.
+    /// Checks that each query counts exactly the matching profiles. The count may differ only if the selection covers part of an hourly sum
+    /// and the response has a note about that.
     async fn compare_selections(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
         let retained = AGES_DAYS.into_iter().filter(|age| tenant.rows.keys().any(|it| it.age_days == *age));
         for selection in retained.map(Selection::HalfHour).chain([Selection::Pod("a")]) {
@@ -95,7 +98,7 @@ impl Installation {
                 note["kind"] == "range_cut" && note["text"].as_str().is_some_and(|text| text.contains("sum"))
             });
             ensure!(
-                is_exact || is_told && tenant.has_divided_sum(selection),
+                is_exact || is_told && tenant.has_split_hourly_sum(selection),
                 "{name} has {} profiles in {selection:?}, but shows {} with the notes {}",
                 tenant.count(selection),
                 answer["total"]["profiles"],
@@ -105,7 +108,8 @@ impl Installation {
         Ok(())
     }
 
-    /// Each accepted profile is billed once, to this life of the name, also after it is deleted or restored.
+    /// Checks that each accepted profile is billed exactly once, even after a delete or a restore. A new tenant must not be billed for an
+    /// erased tenant of the same name.
     async fn compare_usage(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
         ensure!(self.operator().post_status(&format!("/api/v1/admin/tenants/{name}/recount")).await? < 300);
         let mut actual = BTreeMap::<_, u64>::new();
@@ -125,7 +129,7 @@ impl Installation {
         Ok(())
     }
 
-    async fn compare_tokens(&self, state: &State) -> anyhow::Result<()> {
+    async fn compare_tokens(&self, state: &StorageState) -> anyhow::Result<()> {
         for (number, Token { tenant: name, secret, .. }) in self.tokens.iter().enumerate() {
             let is_valid =
                 state.tokens.get(&number).and_then(|life| state.find_life(*life)).is_some_and(Tenant::is_active);

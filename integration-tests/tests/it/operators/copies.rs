@@ -1,16 +1,16 @@
 //! Carries out backups and restores on the installation and on the model, and compares the counts that they print with the model's.
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::flame;
-use flamelake_integration_tests::faults::unless_deleted;
+use flamelake_integration_tests::answers::query_cpu_tree;
+use flamelake_integration_tests::faults::none_if_not_found;
 use flamelake_integration_tests::now_ns;
 
-use super::installation::{Installation, Place, get_json};
-use super::model::{Model, Name, Source, State};
+use super::installation::{BackupFolder, Installation, get_json};
+use super::model::{Model, Name, RestoreSource, StorageState};
 use super::story::{Action, Step};
 
 impl Action {
-    pub(super) fn is_copy(&self) -> bool {
+    pub(super) fn is_backup_or_restore(&self) -> bool {
         matches!(
             self,
             Self::BackUp { .. }
@@ -32,8 +32,9 @@ fn check_restored(printed: &str, profiles: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A tenant that has never had a profile has nothing to copy.
-fn check_backed_up(printed: &str, names: &[Name], state: &State) -> anyhow::Result<()> {
+/// Checks the number of profiles that a backup printed for each tenant. A tenant that has never had a profile may be missing from the
+/// output.
+fn check_backed_up(printed: &str, names: &[Name], state: &StorageState) -> anyhow::Result<()> {
     for name in names {
         let line = printed.lines().find(|line| line.starts_with(&format!("done    {name}:")));
         let copied = line.and_then(|line| line.rsplit(' ').next()).map_or(Ok(0), str::parse)?;
@@ -44,36 +45,39 @@ fn check_backed_up(printed: &str, names: &[Name], state: &State) -> anyhow::Resu
 }
 
 impl Installation {
-    pub(super) async fn play_copy(&mut self, step: &Step, model: &mut Model) -> anyhow::Result<()> {
+    /// Executes a step that is a backup or a restore, and applies it to the model.
+    pub(super) async fn play_backup_or_restore(&mut self, step: &Step, model: &mut Model) -> anyhow::Result<()> {
         match step.action {
-            Action::BackUp { keeps } => self.back_up(step, keeps, model).await,
-            Action::BackUpListed { ref names, keeps } => self.back_up_listed(step, names, keeps, model).await,
+            Action::BackUp { keeps_history } => self.back_up(step, keeps_history, model).await,
+            Action::BackUpListed { ref names, keeps_history } => {
+                self.back_up_listed(step, names, keeps_history, model).await
+            }
             Action::RestoreAll { snapshot, ref undone } => self.restore_all(step, snapshot, undone, model).await,
             Action::RestoreTenant { source, name, target } => {
                 self.restore_tenant(step, source, name, target, model).await
             }
             Action::UndoDeletes { snapshot, name, ref ids } => {
                 let words = format!("restore {name} --at {} {}", self.backups_ms[snapshot], to_undo_flags(ids));
-                let printed = self.run_step(step, Place::Whole, &words).await?;
+                let printed = self.run_step(step, BackupFolder::AllTenants, &words).await?;
                 check_restored(&printed, model.undo_deletes(snapshot, name, ids))
             }
             _ => anyhow::bail!("{step:?} is neither a backup nor a restore"),
         }
     }
 
-    /// Runs a command as often as the step says, and returns what its last run has printed.
-    async fn run_step(&self, step: &Step, place: Place, words: &str) -> anyhow::Result<String> {
+    /// Runs a backup or restore command, with the interruption and repetition that the step specifies. Returns the output of the last run.
+    async fn run_step(&self, step: &Step, place: BackupFolder, words: &str) -> anyhow::Result<String> {
         if let Some(writes) = step.interruption {
-            self.copy_until(place, words, writes).await?;
+            self.run_interrupted(place, words, writes).await?;
         }
         if step.is_repeated {
-            self.copy(place, words).await?.succeeded()?;
+            self.admin_on_backup(place, words).await?.expect_success()?;
         }
-        self.copy(place, words).await?.succeeded()
+        self.admin_on_backup(place, words).await?.expect_success()
     }
 
-    async fn back_up(&mut self, step: &Step, keeps: bool, model: &mut Model) -> anyhow::Result<()> {
-        let before = model.snapshots.last().filter(|_| !keeps).into_iter().flat_map(|state| &state.tenants);
+    async fn back_up(&mut self, step: &Step, keeps_history: bool, model: &mut Model) -> anyhow::Result<()> {
+        let before = model.snapshots.last().filter(|_| !keeps_history).into_iter().flat_map(|state| &state.tenants);
         let mut may_refuse = false;
         let mut must_refuse = false;
         for (name, old) in before {
@@ -81,14 +85,17 @@ impl Installation {
             may_refuse |= !old.rows.keys().all(|profile| new.is_some_and(|new| new.rows.contains_key(profile)));
             must_refuse |= new.is_some_and(|new| new.rows.len() * 2 < old.rows.len());
         }
-        let printed = match self.run_step(step, Place::Whole, if keeps { "backup --keep 7d" } else { "backup" }).await {
+        let printed = match self
+            .run_step(step, BackupFolder::AllTenants, if keeps_history { "backup --keep 7d" } else { "backup" })
+            .await
+        {
             Ok(printed) => {
                 ensure!(!must_refuse, "the backup has dropped most of a tenant without asking: {printed}");
                 printed
             }
             Err(error) => {
                 ensure!(may_refuse && error.to_string().contains("--replace"), "the backup fails: {error}");
-                self.run_step(step, Place::Whole, "backup --replace").await?
+                self.run_step(step, BackupFolder::AllTenants, "backup --replace").await?
             }
         };
         self.backups_ms.push(now_ns() / 1_000_000);
@@ -96,10 +103,17 @@ impl Installation {
         check_backed_up(&printed, &Vec::from_iter(model.live.tenants.keys().copied()), &model.live)
     }
 
-    async fn back_up_listed(&self, step: &Step, names: &[Name], keeps: bool, model: &mut Model) -> anyhow::Result<()> {
-        let flags = if keeps { "--keep 7d" } else { "--keep 0 --replace" };
-        let printed = self.run_step(step, Place::Listed, &format!("backup {} {flags}", names.join(" "))).await?;
-        // A life that was erased leaves, also if the list does not name it.
+    async fn back_up_listed(
+        &self,
+        step: &Step,
+        names: &[Name],
+        keeps_history: bool,
+        model: &mut Model,
+    ) -> anyhow::Result<()> {
+        let flags = if keeps_history { "--keep 7d" } else { "--keep 0 --replace" };
+        let printed =
+            self.run_step(step, BackupFolder::ListedTenants, &format!("backup {} {flags}", names.join(" "))).await?;
+        // The backup drops erased tenants, even those that this run does not list.
         model.listed.retain(|_, tenant| model.live.find_life(tenant.life).is_some());
         model.listed.extend(names.iter().map(|name| (*name, model.live.tenants[name].clone())));
         check_backed_up(&printed, names, &model.live)
@@ -113,20 +127,21 @@ impl Installation {
         model: &mut Model,
     ) -> anyhow::Result<()> {
         self.server.kill()?;
-        std::fs::remove_dir_all(self.server.data())?;
-        // The second place can know lives that the restored installation has never had.
-        unless_deleted(std::fs::remove_dir_all(self.folder_of(Place::Listed)))?;
+        std::fs::remove_dir_all(self.server.data_folder())?;
+        // Delete the backup of listed tenants too, because it can contain tenants that were created after the restored snapshot.
+        none_if_not_found(std::fs::remove_dir_all(self.backup_path(BackupFolder::ListedTenants)))?;
         model.listed.clear();
 
         let words = format!("restore {} {}", self.name_snapshot(snapshot), to_undo_flags(undone));
-        let printed = self.run_step(step, Place::Whole, &words).await?;
+        let printed = self.run_step(step, BackupFolder::AllTenants, &words).await?;
         self.server.launch().await?;
         model.restore_all(snapshot, undone);
         check_restored(&printed, model.live.tenants.values().map(|tenant| tenant.rows.len()).sum())?;
         self.erase_later_lives(model).await
     }
 
-    /// A restore keeps the record of a tenant that was created after its snapshot. That tenant must have no profiles.
+    /// Checks and then erases the tenants that were created after the restored snapshot. A restore keeps their records, but they must have
+    /// no profiles.
     async fn erase_later_lives(&self, model: &mut Model) -> anyhow::Result<()> {
         for (name, tenant) in model.snapshots.last().into_iter().flat_map(|state| &state.tenants) {
             if model.live.tenants.contains_key(name) {
@@ -135,7 +150,7 @@ impl Installation {
             let shown = get_json(&self.operator(), &format!("/api/v1/admin/tenants/{name}")).await?;
             ensure!(shown["state"] == tenant.state(), "the later {name} should be {}: {shown}", tenant.state());
             if tenant.is_active() {
-                let tree = flame(&self.as_tenant(name), "{}", self.all_time()).await?;
+                let tree = query_cpu_tree(&self.as_tenant(name), "{}", self.all_time()).await?;
                 ensure!(tree.is_empty(), "the new {name} has inherited {tree:?}");
             }
             self.erase(name).await?;
@@ -147,20 +162,20 @@ impl Installation {
     async fn restore_tenant(
         &self,
         step: &Step,
-        source: Source,
+        source: RestoreSource,
         name: Name,
         target: Name,
         model: &mut Model,
     ) -> anyhow::Result<()> {
         let (place, at) = match source {
-            Source::Snapshot(snapshot) => (Place::Whole, self.name_snapshot(snapshot)),
-            Source::Listed => (Place::Listed, String::new()),
+            RestoreSource::Snapshot(snapshot) => (BackupFolder::AllTenants, self.name_snapshot(snapshot)),
+            RestoreSource::ListedTenants => (BackupFolder::ListedTenants, String::new()),
         };
         let rename = if name == target { String::new() } else { format!("--as {target}") };
         let printed = self.run_step(step, place, &format!("restore {name} {at} {rename}")).await?;
         check_restored(&printed, model.restore_tenant(source, name, target))?;
 
-        // A tenant comes back suspended if it was in its last known state.
+        // A tenant is restored as suspended if it was suspended in its last known state.
         if printed.contains("the tenant is suspended") {
             let customer = model.live.tenants.get(target).context("the target")?.customer;
             ensure!(model.suspended_once.contains(&customer), "it has never been suspended: {printed}");
@@ -169,7 +184,7 @@ impl Installation {
         Ok(())
     }
 
-    /// Returns the flag that selects a snapshot. The newest needs none.
+    /// Returns the `--at` flag that selects a snapshot, or an empty string for the newest snapshot, which is the default.
     fn name_snapshot(&self, snapshot: usize) -> String {
         if snapshot + 1 == self.backups_ms.len() {
             String::new()

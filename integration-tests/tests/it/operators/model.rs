@@ -1,26 +1,29 @@
-//! What an installation should hold after each action, by the manual. It knows no blocks, caches or files.
+//! A model of the data that an installation should hold after each action, according to the manual. It does not model blocks, caches or
+//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub(super) type Name = &'static str;
 
-/// These are long enough to pass for the secret of a token.
+/// The names of the two tenants. They are long enough to be accepted as the secret of a token.
 pub(super) const TENANTS: [Name; 2] = ["acme-corporation-in-production-eu", "beta-corporation-in-production-eu"];
-/// Ages are more than a week apart, so that no block has two of them. No retention ends within days of one.
+/// The ages that test profiles can have. They are more than a week apart, so that a block never contains two ages. Every retention period
+/// in the test differs from them by several days.
 pub(super) const AGES_DAYS: [i64; 3] = [2, 20, 50];
 
-pub(super) fn neighbour_of(name: Name) -> Name {
+/// Returns the name of the tenant that is not `name`.
+pub(super) fn other_tenant(name: Name) -> Name {
     if name == TENANTS[0] { TENANTS[1] } else { TENANTS[0] }
 }
 
-/// All profiles of one age lie within one hour.
+/// A pushed profile. All profiles of the same age fall within the same hour.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Profile {
-    /// Names its only function, so a flame graph shows exactly which profiles it has.
+    /// The number in the name of the profile's only function, so that a flame graph shows exactly which profiles it contains.
     pub(super) number: i64,
     pub(super) service: Name,
-    /// Hourly sums lose this label.
+    /// The value of the `pod` label, which hourly sums do not keep.
     pub(super) pod: Name,
     pub(super) age_days: i64,
     pub(super) is_in_first_half: bool,
@@ -33,12 +36,12 @@ impl fmt::Debug for Profile {
     }
 }
 
-/// What a delete or a query selects.
+/// The set of profiles that a delete or a query selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Selection {
     Service(Name),
     Pod(Name),
-    /// The first half of the hour of this age.
+    /// The first half of the hour that contains the profiles of this age in days.
     HalfHour(i64),
 }
 
@@ -51,8 +54,8 @@ impl Selection {
         }
     }
 
-    /// Whether the hourly sum of this profile would have to be divided.
-    pub(super) fn divides_sum_of(self, profile: &Profile) -> bool {
+    /// Whether this selection could match only part of the hourly sum that contains `profile`.
+    pub(super) fn splits_hourly_sum(self, profile: &Profile) -> bool {
         match self {
             Self::Service(_) => false,
             Self::Pod(_) => true,
@@ -61,14 +64,17 @@ impl Selection {
     }
 }
 
+/// How a profile is stored: on its own, or as part of an hourly sum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Form {
+pub(super) enum StoredForm {
     Single,
     Summed,
 }
 
-pub(super) type Rows = BTreeMap<Profile, Form>;
+/// The stored profiles of a tenant, each with the form in which it is stored.
+pub(super) type StoredProfiles = BTreeMap<Profile, StoredForm>;
 
+/// A request to delete profiles.
 #[derive(Clone, Debug)]
 pub(super) struct Delete {
     pub(super) id: String,
@@ -76,10 +82,11 @@ pub(super) struct Delete {
     pub(super) is_undone: bool,
 }
 
+/// For how many days a tenant keeps single profiles and hourly sums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Retention {
     pub(super) days: i64,
-    /// 0 = no hourly sums.
+    /// For how many days hourly sums are kept. 0 turns hourly sums off.
     pub(super) hourly_days: i64,
 }
 
@@ -88,22 +95,23 @@ impl Retention {
         self.hourly_days == 0 || self.hourly_days > self.days
     }
 
-    pub(super) fn keeps(self, profile: &Profile) -> bool {
+    pub(super) fn retains(self, profile: &Profile) -> bool {
         profile.age_days < self.days.max(self.hourly_days)
     }
 }
 
-/// One life of a name, until it is erased.
+/// A tenant from its creation until its erasure, which is called a life. Using the name again starts a new life.
 #[derive(Clone, Debug)]
 pub(super) struct Tenant {
     pub(super) life: usize,
-    /// The first life that had its profiles. It differs from `life` after a restore.
+    /// The `life` in which this tenant's profiles were originally pushed. It differs from `life` if a restore created the tenant.
     pub(super) customer: usize,
     pub(super) is_suspended: bool,
     pub(super) is_removing: bool,
     pub(super) retention: Retention,
-    pub(super) rows: Rows,
-    /// All that it has ever held. Pushing one of these again is a repetition, whose rules are not the subject here.
+    pub(super) rows: StoredProfiles,
+    /// Every profile that the tenant has ever held. These are not pushed again, because this test does not cover the deduplication of
+    /// retries.
     pub(super) seen: BTreeSet<Profile>,
     pub(super) billed: BTreeSet<Profile>,
     pub(super) deletes: Vec<Delete>,
@@ -123,42 +131,45 @@ impl Tenant {
     }
 
     pub(super) fn add(&mut self, profile: Profile) {
-        self.rows.insert(profile, Form::Single);
+        self.rows.insert(profile, StoredForm::Single);
         self.seen.insert(profile);
         self.billed.insert(profile);
     }
 
-    /// Returns their number.
-    fn add_restored(&mut self, rows: Rows) -> usize {
+    /// Adds restored profiles to the tenant, and returns how many were given.
+    fn add_restored(&mut self, rows: StoredProfiles) -> usize {
         let count = rows.len();
         self.seen.extend(rows.keys());
         self.rows.extend(rows);
         count
     }
 
-    /// The server runs without a grace period, so what has passed a retention does not come back.
+    /// Drops expired profiles and turns old ones into hourly sums. Both changes are permanent, because the server runs without a grace
+    /// period.
     pub(super) fn apply_retention(&mut self) {
-        self.rows.retain(|profile, _| self.retention.keeps(profile));
+        self.rows.retain(|profile, _| self.retention.retains(profile));
         let old = self.rows.iter_mut().filter(|(profile, _)| profile.age_days > self.retention.days);
-        old.for_each(|(_, form)| *form = Form::Summed);
+        old.for_each(|(_, form)| *form = StoredForm::Summed);
     }
 
-    /// Returns the removed rows.
-    pub(super) fn apply_delete(&mut self, delete: Delete) -> Rows {
+    /// Records a delete and removes the profiles that it matches. Returns the removed profiles.
+    pub(super) fn apply_delete(&mut self, delete: Delete) -> StoredProfiles {
         let Delete { selection, is_undone, .. } = delete;
         self.deletes.push(delete);
-        let is_removed = |profile: &Profile, form: &mut Form| {
-            !is_undone && selection.matches(profile) && (*form == Form::Single || !selection.divides_sum_of(profile))
+        let is_removed = |profile: &Profile, form: &mut StoredForm| {
+            !is_undone
+                && selection.matches(profile)
+                && (*form == StoredForm::Single || !selection.splits_hourly_sum(profile))
         };
         self.rows.extract_if(.., is_removed).collect()
     }
 
-    /// Whether all its rows are single profiles, and would stay so with this retention.
-    pub(super) fn has_only_singles(&self, retention: Retention) -> bool {
-        self.rows.iter().all(|(profile, form)| *form == Form::Single && profile.age_days < retention.days)
+    /// Whether all profiles of the tenant are stored singly rather than as hourly sums, and would stay so with this retention.
+    pub(super) fn has_no_hourly_sums(&self, retention: Retention) -> bool {
+        self.rows.iter().all(|(profile, form)| *form == StoredForm::Single && profile.age_days < retention.days)
     }
 
-    pub(super) fn knows(&self, delete: &Delete) -> bool {
+    pub(super) fn has_delete(&self, delete: &Delete) -> bool {
         self.deletes.iter().any(|known| known.id == delete.id)
     }
 
@@ -166,22 +177,22 @@ impl Tenant {
         self.rows.keys().filter(|profile| selection.matches(profile)).count()
     }
 
-    pub(super) fn has_divided_sum(&self, selection: Selection) -> bool {
-        self.rows.iter().any(|(profile, form)| *form == Form::Summed && selection.divides_sum_of(profile))
+    pub(super) fn has_split_hourly_sum(&self, selection: Selection) -> bool {
+        self.rows.iter().any(|(profile, form)| *form == StoredForm::Summed && selection.splits_hourly_sum(profile))
     }
 }
 
-/// The content of a storage, or of a snapshot.
+/// The tenants and tokens in the live storage or in a backup snapshot.
 #[derive(Clone, Debug, Default)]
-pub(super) struct State {
+pub(super) struct StorageState {
     pub(super) tenants: BTreeMap<Name, Tenant>,
-    /// The valid tokens by their number, each with the life that it belongs to.
+    /// Maps the index of each valid token to the `life` of the tenant that owns it.
     pub(super) tokens: BTreeMap<usize, usize>,
     pub(super) revoked: BTreeSet<usize>,
     pub(super) erased_lives: BTreeSet<usize>,
 }
 
-impl State {
+impl StorageState {
     pub(super) fn find_life(&self, life: usize) -> Option<&Tenant> {
         self.tenants.values().find(|tenant| tenant.life == life)
     }
@@ -200,19 +211,20 @@ impl State {
 
 /// The state from which a tenant is restored.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Source {
-    /// This snapshot of the job for all tenants.
+pub(super) enum RestoreSource {
+    /// The snapshot with this index in the backup of all tenants.
     Snapshot(usize),
-    /// The newest state in the second place, which gets runs for lists of tenants.
-    Listed,
+    /// The newest snapshot in the separate backup of listed tenants.
+    ListedTenants,
 }
 
+/// The expected content of the live storage and of both backups.
 #[derive(Debug, Default)]
 pub(super) struct Model {
-    pub(super) live: State,
-    /// The oldest first.
-    pub(super) snapshots: Vec<State>,
-    /// The newest state of each tenant in the second place.
+    pub(super) live: StorageState,
+    /// The snapshots in the backup of all tenants, oldest first.
+    pub(super) snapshots: Vec<StorageState>,
+    /// The newest state of each tenant in the separate backup of listed tenants.
     pub(super) listed: BTreeMap<Name, Tenant>,
     /// The customers that were suspended at any time.
     pub(super) suspended_once: BTreeSet<usize>,
@@ -232,7 +244,7 @@ impl Model {
             is_suspended: false,
             is_removing: false,
             retention,
-            rows: Rows::new(),
+            rows: StoredProfiles::new(),
             seen: BTreeSet::new(),
             billed: BTreeSet::new(),
             deletes: Vec::new(),
@@ -240,25 +252,26 @@ impl Model {
         self.live.tenants.entry(name).insert_entry(tenant).into_mut()
     }
 
-    pub(super) fn find_backed_up(&self, source: Source, name: Name) -> Option<&Tenant> {
+    pub(super) fn find_backed_up(&self, source: RestoreSource, name: Name) -> Option<&Tenant> {
         match source {
-            Source::Snapshot(snapshot) => self.snapshots[snapshot].tenants.get(name),
-            Source::Listed => self.listed.get(name),
+            RestoreSource::Snapshot(snapshot) => self.snapshots[snapshot].tenants.get(name),
+            RestoreSource::ListedTenants => self.listed.get(name),
         }
     }
 
-    /// Returns a backed-up tenant after the deletes that its customer has had under this name since, except for those that are `undone`.
-    pub(super) fn read_tenant(&self, source: Source, name: Name, undone: &[String]) -> Tenant {
+    /// Returns a tenant as a restore would bring it back: its backed-up state with all later deletes applied, except those whose ids are in
+    /// `undone`.
+    pub(super) fn read_tenant(&self, source: RestoreSource, name: Name, undone: &[String]) -> Tenant {
         let mut tenant = self.find_backed_up(source, name).expect("a story restores only what is backed up").clone();
         let newer = match source {
-            Source::Snapshot(snapshot) => &self.snapshots[snapshot..],
-            Source::Listed => &[],
+            RestoreSource::Snapshot(snapshot) => &self.snapshots[snapshot..],
+            RestoreSource::ListedTenants => &[],
         };
         let lives = newer.iter().chain([&self.live]).filter_map(|state| state.tenants.get(name));
         let deletes =
             Vec::from_iter(lives.filter(|life| life.customer == tenant.customer).flat_map(|life| &life.deletes));
         for delete in &deletes {
-            if !tenant.knows(delete) {
+            if !tenant.has_delete(delete) {
                 let was_undone = deletes.iter().any(|other| other.id == delete.id && other.is_undone);
                 let is_undone = was_undone || undone.contains(&delete.id);
                 tenant.apply_delete(Delete { is_undone, ..(*delete).clone() });
@@ -267,15 +280,15 @@ impl Model {
         tenant
     }
 
-    /// Returns the rows of a snapshot that these deletes match, and that no other delete keeps from coming back.
-    pub(super) fn list_deleted(&self, snapshot: usize, name: Name, ids: &[String]) -> Rows {
+    /// Returns the profiles of a snapshot that the deletes with these `ids` have removed, and that no other delete matches.
+    pub(super) fn list_deleted(&self, snapshot: usize, name: Name, ids: &[String]) -> StoredProfiles {
         let named = Vec::from_iter(self.live.tenants[name].deletes.iter().filter(|delete| ids.contains(&delete.id)));
-        let mut rows = self.read_tenant(Source::Snapshot(snapshot), name, ids).rows;
+        let mut rows = self.read_tenant(RestoreSource::Snapshot(snapshot), name, ids).rows;
         rows.retain(|profile, _| named.iter().any(|delete| delete.selection.matches(profile)));
         rows
     }
 
-    /// Returns the number of profiles that must be there again.
+    /// Undoes the deletes with these `ids` from a snapshot. Returns the number of profiles that must be present again.
     pub(super) fn undo_deletes(&mut self, snapshot: usize, name: Name, ids: &[String]) -> usize {
         let rows = self.list_deleted(snapshot, name, ids);
         let tenant = self.tenant(name);
@@ -283,13 +296,14 @@ impl Model {
         tenant.add_restored(rows)
     }
 
-    /// Replaces a lost storage with a snapshot. Deletes, revocations, suspensions and removals of newer snapshots are final.
+    /// Replaces a lost storage with a snapshot. Deletes, revocations, suspensions and removals that are recorded in newer snapshots still
+    /// apply.
     pub(super) fn restore_all(&mut self, snapshot: usize, undone: &[String]) {
-        self.live = State::default();
+        self.live = StorageState::default();
         let mut state = self.snapshots[snapshot].clone();
         let newer = &self.snapshots[snapshot + 1..];
         for name in Vec::from_iter(state.tenants.keys().copied()) {
-            let mut tenant = self.read_tenant(Source::Snapshot(snapshot), name, undone);
+            let mut tenant = self.read_tenant(RestoreSource::Snapshot(snapshot), name, undone);
             let life = tenant.life;
             if let Some(newest) = newer.last().and_then(|state| state.find_life(life)) {
                 tenant.is_removing = newest.is_removing;
@@ -304,9 +318,9 @@ impl Model {
         self.live = state;
     }
 
-    /// Restores a tenant into itself, or under a free name. There it has the rows and the retention, but neither tokens nor a bill.
-    /// Returns the number of profiles that the target must have of the source.
-    pub(super) fn restore_tenant(&mut self, source: Source, name: Name, target: Name) -> usize {
+    /// Restores a tenant into itself or under an unused name. A new tenant gets the profiles and the retention, but neither the tokens nor
+    /// the billed usage. Returns the number of the source's profiles that the target must have.
+    pub(super) fn restore_tenant(&mut self, source: RestoreSource, name: Name, target: Name) -> usize {
         let Tenant { customer, retention, rows, seen, deletes, .. } = self.read_tenant(source, name, &[]);
         if !self.live.tenants.contains_key(target) {
             let tenant = self.create(target, retention);

@@ -1,16 +1,22 @@
-//! Observes the tenant that an action is not for. The model has its profiles and its bill, so this adds what the model lacks.
+//! Observes the tenant that an action does not target, to check that it stays unchanged. The model already covers profiles and billing, so
+//! this module reads the tenant's record, tokens and backups.
 
-use flamelake_integration_tests::faults::unless_deleted;
+use flamelake_integration_tests::faults::none_if_not_found;
 use serde_json::{Value, json};
 
-use super::installation::{Installation, Place, get_json};
-use super::model::{Name, State, neighbour_of};
+use super::installation::{BackupFolder, Installation, get_json};
+use super::model::{Name, StorageState, other_tenant};
 use super::story::Action;
 
 impl Installation {
-    /// The result must be the same before and after the action. It is `None` if the action is for all tenants.
-    pub(super) async fn observe_neighbour(&self, action: &Action, state: &State) -> anyhow::Result<Option<Value>> {
-        let Some(name) = self.find_subject(action).map(neighbour_of) else { return Ok(None) };
+    /// Describes the tenant that `action` does not target. The result must be the same before and after the action. It is `None` if the
+    /// action affects all tenants.
+    pub(super) async fn observe_neighbour(
+        &self,
+        action: &Action,
+        state: &StorageState,
+    ) -> anyhow::Result<Option<Value>> {
+        let Some(name) = self.find_subject(action).map(other_tenant) else { return Ok(None) };
         let shown = get_json(&self.operator(), &format!("/api/v1/admin/tenants/{name}")).await?;
         let tokens = get_json(&self.operator(), &format!("/api/v1/admin/tokens?tenant={name}")).await?;
         let describe =
@@ -19,33 +25,34 @@ impl Installation {
             "record": [shown["life"], shown["state"], shown["limits"]],
             "tokens": Vec::from_iter(tokens["tokens"].as_array().into_iter().flatten().map(describe)),
         });
-        if action.is_copy() {
-            for place in [Place::Whole, Place::Listed] {
+        if action.is_backup_or_restore() {
+            for place in [BackupFolder::AllTenants, BackupFolder::ListedTenants] {
                 observed[format!("{place:?}")] = self.observe_backup(place, name, state).await?;
             }
         }
         Ok(Some(observed))
     }
 
-    /// Returns the tenant's snapshots, and its entry for the alerts. Every run lets the earlier lives go, so they are left out.
-    async fn observe_backup(&self, place: Place, name: Name, state: &State) -> anyhow::Result<Value> {
+    /// Returns the tenant's snapshots and the backup status that alerts use. Snapshots of erased tenants with the same name are left out,
+    /// because any backup run may drop them.
+    async fn observe_backup(&self, place: BackupFolder, name: Name, state: &StorageState) -> anyhow::Result<Value> {
         if !state.tenants.contains_key(name) {
             return Ok(Value::Null);
         }
         let life = &get_json(&self.operator(), &format!("/api/v1/admin/tenants/{name}")).await?["life"];
         let mut snapshots: Vec<Value> = Vec::new();
-        if self.folder_of(place).join("snapshots").exists() {
+        if self.backup_path(place).join("snapshots").exists() {
             snapshots = serde_json::from_str(
-                &self.copy(place, &format!("snapshots {name} --output json")).await?.succeeded()?,
+                &self.admin_on_backup(place, &format!("snapshots {name} --output json")).await?.expect_success()?,
             )?;
         }
         snapshots.retain(|snapshot| snapshot["lives"][name] == *life);
         if snapshots.is_empty() {
             return Ok(Value::Null);
         }
-        let status = unless_deleted(std::fs::read(self.server.data().join("last-backup.json")))?;
+        let status = none_if_not_found(std::fs::read(self.server.data_folder().join("last-backup.json")))?;
         let status: Value = status.map_or(Ok(Value::Null), |bytes| serde_json::from_slice(&bytes))?;
-        let folder = self.folder_of(place).canonicalize()?.display().to_string();
+        let folder = self.backup_path(place).canonicalize()?.display().to_string();
         Ok(json!({"snapshots": snapshots, "alerts": status["places"][folder][name]}))
     }
 

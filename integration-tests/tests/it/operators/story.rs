@@ -1,52 +1,54 @@
-//! Draws the next action from those that an operator could take in the model's state. It depends only on the seed and the model.
+//! Generates random sequences of actions that an operator could take in the model's current state. A sequence depends only on the seed and
+//! the model.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 
-use super::model::{AGES_DAYS, Model, Name, Profile, Retention, Selection, Source, TENANTS, Tenant};
+use super::model::{AGES_DAYS, Model, Name, Profile, RestoreSource, Retention, Selection, TENANTS, Tenant};
 
 const SERVICES: [Name; 3] = ["shop", "search", "mail"];
 const PODS: [Name; 2] = ["a", "b"];
 
+/// An action of an operator or a customer.
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     /// Creates a tenant, and a token with which its customer manages its tokens.
     Create(Name, Retention),
     CreateToken(Name),
-    /// A customer uses this token to create another. All customers choose the same names.
+    /// A customer uses the token with this index to create another token. All customers choose the same token names.
     CreateOwnToken(Name, usize),
-    /// A customer uses this token to store the name of the other tenant as a secret.
+    /// A customer uses the token with this index to create a token whose secret is the other tenant's name.
     ShadowNeighbour(Name, usize),
     Revoke(usize),
     Push(Name, Vec<Profile>),
     Delete(Name, Selection),
     Retain(Name, Retention),
     Suspend(Name),
-    /// Begins a removal with its grace period, or repeats that command.
+    /// Starts the removal of a tenant with a grace period, or repeats that command.
     Remove(Name),
     Resume(Name),
     Erase(Name),
     BackUp {
-        keeps: bool,
+        keeps_history: bool,
     },
-    /// Backs up some tenants to the second place.
+    /// Backs up only the listed tenants, to a separate backup folder.
     BackUpListed {
         names: Vec<Name>,
-        keeps: bool,
+        keeps_history: bool,
     },
-    /// The storage is lost and restored. `undone` has ids of deletes.
+    /// Deletes the whole storage and restores it from a snapshot. `undone` lists the ids of the deletes that the restore undoes.
     RestoreAll {
         snapshot: usize,
         undone: Vec<String>,
     },
-    /// Restores a tenant into the running server: into itself, or under a name that is free.
+    /// Restores a tenant into the running server, either into itself or under an unused name.
     RestoreTenant {
-        source: Source,
+        source: RestoreSource,
         name: Name,
         target: Name,
     },
-    /// Brings the rows of deletes back into the running server.
+    /// Restores the profiles that the deletes with these `ids` have removed, while the server is running.
     UndoDeletes {
         snapshot: usize,
         name: Name,
@@ -54,28 +56,30 @@ pub(super) enum Action {
     },
 }
 
-/// An action, and how it goes.
+/// An action, and whether it is interrupted or repeated.
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) action: Action,
-    /// A backup or a restore first dies after this many writes. For another action, the server is killed once it has accepted it.
+    /// If set, a backup or a restore is first aborted after this many writes. For any other action, the server is killed once it has
+    /// accepted the action.
     pub(super) interruption: Option<u32>,
     pub(super) is_repeated: bool,
 }
 
-pub(super) struct Story {
+/// A generator for one random sequence of steps.
+pub(super) struct StepGenerator {
     random: StdRng,
-    /// Every second story keeps only the newest snapshot of all tenants, and restores without `--at` and `--as`.
-    keeps: bool,
+    /// Whether backups of all tenants keep older snapshots, which is true for odd seeds. If false, restores use neither `--at` nor `--as`.
+    keeps_history: bool,
     pushed: Vec<Profile>,
 }
 
-impl Story {
+impl StepGenerator {
     pub(super) fn new(seed: u64) -> Self {
-        Self { random: StdRng::seed_from_u64(seed), keeps: seed % 2 == 1, pushed: Vec::new() }
+        Self { random: StdRng::seed_from_u64(seed), keeps_history: seed % 2 == 1, pushed: Vec::new() }
     }
 
-    pub(super) fn draw(&mut self, model: &Model) -> Step {
+    pub(super) fn next_step(&mut self, model: &Model) -> Step {
         let action = self.draw_action(model);
         let writes = self.random.random_range(1..=20);
         Step {
@@ -93,7 +97,7 @@ impl Story {
         };
         choices.extend(model.live.tokens.keys().choose(&mut self.random).map(|token| (1, Action::Revoke(*token))));
         if model.live.tenants.values().any(|tenant| !tenant.rows.is_empty()) {
-            choices.push((6, Action::BackUp { keeps: self.keeps }));
+            choices.push((6, Action::BackUp { keeps_history: self.keeps_history }));
         }
         choices.extend(self.list_for_customer(name, model));
         choices.extend(self.draw_listed_backup(name, model).map(|backup| (3, backup)));
@@ -101,8 +105,9 @@ impl Story {
         if let Some(snapshot) = self.pick_snapshot(model) {
             let of = |at: usize| model.snapshots[at].tenants.values();
             let lives = of(snapshot).filter_map(|old| Some((old, model.snapshots.last()?.find_life(old.life)?)));
-            let since = lives
-                .flat_map(|(old, new)| new.deletes.iter().filter(|delete| !delete.is_undone && !old.knows(delete)));
+            let since = lives.flat_map(|(old, new)| {
+                new.deletes.iter().filter(|delete| !delete.is_undone && !old.has_delete(delete))
+            });
             let undone = since.choose(&mut self.random).filter(|_| self.random.random()).map(|it| it.id.clone());
             choices.push((2, Action::RestoreAll { snapshot, undone: Vec::from_iter(undone) }));
         }
@@ -124,30 +129,31 @@ impl Story {
     fn draw_listed_backup(&mut self, name: Name, model: &Model) -> Option<Action> {
         let mut names = if self.random.random() { vec![name] } else { TENANTS.to_vec() };
         names.retain(|name| model.live.tenants.get(name).is_some_and(|tenant| !tenant.rows.is_empty()));
-        (!names.is_empty()).then_some(Action::BackUpListed { names, keeps: self.random.random() })
+        (!names.is_empty()).then_some(Action::BackUpListed { names, keeps_history: self.random.random() })
     }
 
-    /// Restores a tenant into itself. Like `draw_undo`, it leaves out hourly sums, beside which only some rows can come back.
+    /// Generates an action that restores a tenant into itself. Like `draw_undo`, it skips tenants with hourly sums, because a restore can
+    /// bring back only some of their profiles.
     fn draw_refill(&mut self, name: Name, model: &Model) -> Option<Action> {
         let source = self.pick_source(model)?;
         let new = model.live.tenants.get(name).filter(|tenant| tenant.is_active())?;
         let old = model.find_backed_up(source, name).filter(|old| old.life == new.life && !old.rows.is_empty())?;
-        let has_only_singles = old.has_only_singles(new.retention) && new.has_only_singles(new.retention);
-        has_only_singles.then_some(Action::RestoreTenant { source, name, target: name })
+        let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
+        has_no_hourly_sums.then_some(Action::RestoreTenant { source, name, target: name })
     }
 
-    /// Undoes a delete together with its repetitions.
+    /// Generates an action that undoes a delete, together with all other deletes of the same selection.
     fn draw_undo(&mut self, name: Name, model: &Model) -> Option<Action> {
-        let snapshot = self.pick_snapshot(model).filter(|_| self.keeps)?;
+        let snapshot = self.pick_snapshot(model).filter(|_| self.keeps_history)?;
         let new = model.live.tenants.get(name).filter(|tenant| tenant.is_active())?;
         let old = model.snapshots[snapshot].tenants.get(name).filter(|tenant| tenant.life == new.life)?;
-        let since = Vec::from_iter(new.deletes.iter().filter(|delete| !delete.is_undone && !old.knows(delete)));
+        let since = Vec::from_iter(new.deletes.iter().filter(|delete| !delete.is_undone && !old.has_delete(delete)));
         let selection = since.choose(&mut self.random)?.selection;
         let ids =
             Vec::from_iter(since.iter().filter(|delete| delete.selection == selection).map(|delete| delete.id.clone()));
         let brings_rows = !model.list_deleted(snapshot, name, &ids).is_empty();
-        let has_only_singles = old.has_only_singles(new.retention) && new.has_only_singles(new.retention);
-        (brings_rows && has_only_singles).then_some(Action::UndoDeletes { snapshot, name, ids })
+        let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
+        (brings_rows && has_no_hourly_sums).then_some(Action::UndoDeletes { snapshot, name, ids })
     }
 
     fn list_for_free_name(&mut self, target: Name, model: &Model) -> Vec<(u32, Action)> {
@@ -157,7 +163,7 @@ impl Story {
             let is_offered = |name: &Name| {
                 let has_rows =
                     model.find_backed_up(source, name).is_some_and(|old| old.is_active() && !old.rows.is_empty());
-                has_rows && (self.keeps || *name == target)
+                has_rows && (self.keeps_history || *name == target)
             };
             let names = TENANTS.into_iter().filter(is_offered);
             choices.extend(names.map(|name| (8, Action::RestoreTenant { source, name, target })));
@@ -201,7 +207,8 @@ impl Story {
         ]
     }
 
-    /// Some are the very bytes that another tenant, or an earlier one of this name, has sent.
+    /// Generates profiles for a push. One of them may be identical to a profile of another tenant, or of an erased tenant with the same
+    /// name.
     fn draw_profiles(&mut self, tenant: &Tenant) -> Vec<Profile> {
         let foreign = self.pushed.iter().filter(|profile| !tenant.seen.contains(profile));
         let mut profiles = Vec::from_iter(foreign.choose(&mut self.random).copied().filter(|_| self.random.random()));
@@ -217,16 +224,16 @@ impl Story {
         profiles
     }
 
-    fn pick_source(&mut self, model: &Model) -> Option<Source> {
+    fn pick_source(&mut self, model: &Model) -> Option<RestoreSource> {
         if !model.listed.is_empty() && self.random.random_ratio(1, 3) {
-            return Some(Source::Listed);
+            return Some(RestoreSource::ListedTenants);
         }
-        self.pick_snapshot(model).map(Source::Snapshot)
+        self.pick_snapshot(model).map(RestoreSource::Snapshot)
     }
 
     fn pick_snapshot(&mut self, model: &Model) -> Option<usize> {
         let newest = model.snapshots.len().checked_sub(1)?;
-        Some(if self.keeps { self.random.random_range(0..=newest) } else { newest })
+        Some(if self.keeps_history { self.random.random_range(0..=newest) } else { newest })
     }
 
     fn pick<T: Copy>(&mut self, choices: &[T]) -> T {

@@ -1,9 +1,9 @@
-//! A refusal tells an OTLP client its cause and whether to repeat the request, in the same way on every transport.
+//! Tests that a rejection gives an OTLP client the cause and whether to retry the request, in the same way on every transport.
 
 use std::time::Duration;
 
 use anyhow::bail;
-use flamelake_integration_tests::answers::flame_sum;
+use flamelake_integration_tests::answers::tree_total;
 use futures::future::try_join_all;
 use tonic::Code;
 use tonic::codegen::http::uri::PathAndQuery;
@@ -59,7 +59,7 @@ impl Request {
 }
 
 impl Transport {
-    /// Each transport has its own tenant, and so its own limits.
+    /// Returns the tenant for this transport. Each transport has its own tenant, so that they do not share limits.
     fn tenant(self) -> String {
         format!("{self:?}")
     }
@@ -73,7 +73,7 @@ impl Transport {
     }
 
     async fn call(self, server: &Server, export: Export) -> anyhow::Result<Option<Refusal>> {
-        // The limit of the trailers is the default of gRPC for Java and C++.
+        // Limit the trailers to 8 KiB, which is the default of gRPC for Java and C++.
         let channel = Channel::from_shared(server.url())?.http2_max_header_list_size(8 << 10);
         let mut grpc = tonic::client::Grpc::new(channel.connect().await?);
         let mut request = tonic::Request::new(export);
@@ -114,11 +114,11 @@ impl Transport {
 
     /// The number of profiles that a query finds.
     async fn stored(self, server: &Server) -> anyhow::Result<i64> {
-        Ok(flame_sum(&flame(&server.tenant(&self.tenant()), "{}", Range::around_now()).await?) / 20)
+        Ok(tree_total(&query_cpu_tree(&server.tenant(&self.tenant()), "{}", TimeRange::around_now()).await?) / 20)
     }
 }
 
-/// Checks the refusal of a request on every transport. `text` is a part of its message.
+/// Checks that every transport rejects the request with this code, and with a message that contains `text`.
 async fn check(server: &Server, request: Request, code: Code, is_repeated: bool, text: &str) -> anyhow::Result<()> {
     for transport in TRANSPORTS {
         let refusal =
@@ -129,7 +129,7 @@ async fn check(server: &Server, request: Request, code: Code, is_repeated: bool,
     Ok(())
 }
 
-/// Sends requests until one is refused, and repeats that one after the stated time.
+/// Sends requests until one hits the rate limit, then retries that request after the delay that the server specified.
 async fn meet_the_rate_limit(server: &Server, transport: Transport) -> anyhow::Result<()> {
     for accepted in 0..100 {
         let request = Request::now(3);
@@ -140,7 +140,7 @@ async fn meet_the_rate_limit(server: &Server, transport: Transport) -> anyhow::R
         tokio::time::sleep(wait).await;
         let again = transport.send(server, request).await?;
         ensure!(again.is_none(), "{transport:?}, after {wait:?}: {again:?}");
-        // A client that has missed the answer sends the request once more.
+        // Send the accepted request again, as a client that missed the response would. Its profiles must count only once.
         if let Some(refusal) = transport.send(server, request).await? {
             tokio::time::sleep(refusal.wait.context("a time to wait")?).await;
             ensure!(transport.send(server, request).await?.is_none());
@@ -153,7 +153,7 @@ async fn meet_the_rate_limit(server: &Server, transport: Transport) -> anyhow::R
 
 #[tokio::test]
 async fn a_request_above_the_rate_limit_passes_later_and_counts_once() -> anyhow::Result<()> {
-    // Each request is larger than the burst, and takes about a second of the rate.
+    // Each request is larger than the burst size, and uses up about one second of the rate limit.
     let limits = ["distributor.ingestion-rate-limit-mb=0.001", "distributor.ingestion-burst-size-mb=0.0001"];
     let server = Server::start(ServerOptions::new().multitenant().flags(limits)).await?;
     try_join_all(TRANSPORTS.map(|transport| meet_the_rate_limit(&server, transport))).await?;
@@ -165,7 +165,7 @@ async fn an_ingester_without_room_is_asked_again() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant().flag("ingester.tenants-max=1")).await?;
     let (status, _, _) = server.tenant("first").post("/ingest?name=first", &[], b"main 1".to_vec()).await?;
     ensure!(status == 200);
-    // The message names each profile, and must still fit into the trailers of gRPC.
+    // The error message names each rejected profile, and must still fit into gRPC's trailers.
     check(&server, Request::now(300), Code::ResourceExhausted, true, "ingester.tenants-max").await?;
     ensure!(server.client().post_status("/ingester/prepare-instance-ring-downscale").await? == 200);
     check(&server, Request::now(1), Code::Unavailable, true, "read-only").await

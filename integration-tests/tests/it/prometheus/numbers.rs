@@ -1,4 +1,4 @@
-//! PromQL and `/federate` return the known rates and states of simple loads.
+//! Tests that PromQL and `/federate` return the correct rates and gauge values for simple, known loads.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,11 @@ use super::*;
 
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
 
-/// The values of a result by series and time. A series is named by the values of its labels, without service and type.
+/// The values of a query result by series and time. The key of a series consists of its label values, without the service and the profile
+/// type.
 type Rows = BTreeMap<String, BTreeMap<i64, f64>>;
 
-/// One service whose profiles are dated relative to a full minute that is 40 minutes ago.
+/// A service whose profile times are given relative to `base`, a whole minute about 40 minutes ago.
 struct Load {
     client: Client,
     service: &'static str,
@@ -34,7 +35,8 @@ impl Load {
         Ok(push(&self.client, &push_request(&labels, dated.collect())).await??)
     }
 
-    /// Pushes one busy core, of which `work` has a quarter. Each profile measures `duration` seconds of an `interval`.
+    /// Pushes profiles of one busy core, a quarter of which is spent in `work`. A profile starts every `interval` seconds and lasts
+    /// `duration` seconds.
     async fn one_core(
         &self,
         pod: &str,
@@ -147,7 +149,7 @@ async fn one_core_has_the_rate_of_one_core_in_every_rhythm() -> anyhow::Result<(
                 let is_true = values.len() == 11 && values.iter().all(|value| is_near(*value, cores * 1e9));
                 ensure!(is_true, "{place}, {}: {text}: {rows:?}", load.service);
             }
-            // A long range is read in cells instead of single pushes.
+            // The server reads such a long range as sums per time bucket instead of single profiles. The rate must be the same.
             let long = load.range(CPU, r#"sum(rate(FUNCTION{function="work"}[5m]))"#, 900 - 86_400, 900, 900).await?;
             ensure!(is_near(long[""][&900], 0.25e9), "{place}, {}: {long:?}", load.service);
             let range = format!("from={}&until={}", load.base + 300, load.base + 900);
@@ -179,7 +181,8 @@ async fn one_core_has_the_rate_of_one_core_in_every_rhythm() -> anyhow::Result<(
     idle.expect(CPU, "rate(TOTAL{}[5m])", 800, &[("a", 0.0)]).await
 }
 
-/// A heap in which `cache` holds some bytes. If `load` is not 0, a request of the handler `export` holds that many more.
+/// Builds a heap profile in which the function `cache` holds `cache` bytes, and the function `load` holds `load` bytes for the handler
+/// `export`.
 fn heap(cache: i64, load: i64) -> ProfileBuilder {
     let profile = ProfileBuilder::heap().stack("main;cache", &[1, 1, cache.min(1), cache]);
     profile.sample("main;load", &[0, 0, load.min(1), load], |sample| {
@@ -192,7 +195,7 @@ async fn what_is_absent_from_a_push_of_a_state_is_zero() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let shop = Load::new(&server, "shop");
     let times = |end: i64| (1..end).step_by(60);
-    // Pod a loads something once, at 121 s. Pod b never does, and stops early. Pod c frees everything.
+    // Pod a calls `load` once, at 121 s. Pod b never calls it, and stops early. Pod c frees all of its memory.
     shop.push("memory", "a", times(1200).map(|at| (at, heap(10, if at == 121 { 500 } else { 0 })))).await?;
     shop.push("memory", "b", times(300).map(|at| (at, heap(20, 0)))).await?;
     shop.push("memory", "c", times(1200).map(|at| (at, heap(if at < 100 { 40 } else { 0 }, 0)))).await?;

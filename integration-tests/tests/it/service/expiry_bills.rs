@@ -1,4 +1,5 @@
-//! Profiles stay billed when they expire, at a cost that does not grow with the years (docs/design/admin.md#usage).
+//! Tests that profiles stay billed after they expire, and that counting usage does not get more expensive as old months accumulate
+//! (docs/design/admin.md#usage).
 
 use super::second_use::start;
 use super::*;
@@ -25,19 +26,20 @@ async fn an_expiry_reads_only_the_statements_of_its_own_months() -> anyhow::Resu
     push_cpu(&veteran.client(), "shop", "main 1", now_ns() - 400 * DAY_NS).await?;
     push_cpu(&root.with_new_token("acme", "acme", "push")?.client(), "shop", "main 1", now_ns() - 5 * DAY_NS).await?;
     root.admin("usage")?;
-    let months = std::fs::read_dir(server.data().join("admin/usage"))?.map(|entry| Ok(entry?.file_name()));
+    let months = std::fs::read_dir(server.data_folder().join("admin/usage"))?.map(|entry| Ok(entry?.file_name()));
     let oldest = months.collect::<std::io::Result<Vec<_>>>()?.into_iter().min().context("a month")?;
 
-    // A count that touches acme's statement of the oldest month ends the process.
+    // This injected fault aborts the server if usage counting accesses acme's usage record of the oldest month.
     let trap = format!("testing.storage-faults=any admin/usage/{}/acme abort-before", oldest.display());
     server.set_flags(&[trap]);
     server.restart().await?;
     let root = root.at(&server.url());
     root.admin("tenants create acme retention_period=3d")?;
-    until("the expiry", async || Ok(server.metric("flamelake_compactor_blocks_expired_total").await? > 0.0)).await?;
+    wait_until("the expiry", async || Ok(server.metric("flamelake_compactor_blocks_expired_total").await? > 0.0))
+        .await?;
     let count_cleanups = async || server.metric("flamelake_compactor_cleanups_total").await;
     let before = count_cleanups().await?;
-    until("the count after it", async || Ok(count_cleanups().await? >= before + 2.0)).await
+    wait_until("the count after it", async || Ok(count_cleanups().await? >= before + 2.0)).await
 }
 
 #[tokio::test]
@@ -52,7 +54,7 @@ async fn profiles_that_arrive_while_others_of_their_day_expire_are_billed() -> a
         acknowledged += u64::from(push_cpu(&agent.client(), "shop", "main 1", nearly_expired_ns).await.is_ok());
         flush(&root).await?;
     }
-    // An hour ago can be in the last month.
+    // The profiles are an hour old and may therefore belong to the previous month, so add up both months.
     let mut rows = Vec::new();
     for words in ["usage", "usage --month last"] {
         rows.extend(root.admin(words)?.as_array().cloned().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Nothing that a customer stores changes what another tenant gets or sees (docs/design/admin.md#tokens).
+//! Tests that the data which one customer stores does not affect another tenant's access or results (docs/design/admin.md#tokens).
 
 use super::second_use::start;
 use super::*;
@@ -44,7 +44,7 @@ async fn customers_have_their_own_names_for_tokens() -> anyhow::Result<()> {
     globex_ci.total().await?;
     let last_use =
         |boss: &Shell| anyhow::Ok(find(&boss.admin("tokens list")?, "name", "ci")["last_used_at_ms"].clone());
-    until("the use", async || Ok(last_use(&globex)?.is_number())).await?;
+    wait_until("the use", async || Ok(last_use(&globex)?.is_number())).await?;
     ensure!(last_use(&acme)?.is_null(), "acme sees the use of globex's token");
 
     root.expect_refusal("admin tokens revoke ci", "add --for")?;
@@ -64,8 +64,8 @@ async fn a_customer_cannot_fill_the_directory() -> anyhow::Result<()> {
         let token = json!({"tenants": ["acme"], "rights": ["push"], "expires_at_ms": expiry_ms});
         statuses.push(boss.put("tokens/ci", token).await?.0);
     }
-    // The first request creates the token.
+    // The first request creates the token and the next 100 change it. Further changes exceed the limit.
     ensure!(statuses == [vec![200; 101], vec![429; 9]].concat(), "{statuses:?}");
-    ensure!(files(&server.data().join("admin/changes"))?.len() <= 103);
+    ensure!(list_files(&server.data_folder().join("admin/changes"))?.len() <= 103);
     Ok(())
 }

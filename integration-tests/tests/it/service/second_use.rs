@@ -1,17 +1,18 @@
-//! The operator's tools at their second use: a name used again, a removal repeated, a state applied twice, and a customer with its own admin.
+//! Tests repeated use of the operator's commands: reusing a tenant name, repeating a removal, and applying the same state twice. Also tests
+//! a customer that has its own admin token.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
 use base64::Engine as _;
-use flamelake_integration_tests::answers::{Range, flame, flame_sum};
+use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 
 use super::*;
 use crate::admin::admin;
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Starts a server on which tenants begin with their first push.
+/// Starts a server that creates each tenant automatically on its first push. Returns a shell with the operator's token, and the server.
 pub(super) async fn start(folder: &Path, flags: &[&str]) -> anyhow::Result<(Shell, Server)> {
     let (root, _) = prepare(folder)?;
     let tokens = format!("auth.tokens-file={}", folder.join("tokens").display());
@@ -28,7 +29,7 @@ impl Shell {
     }
 
     pub(super) async fn total(&self) -> anyhow::Result<i64> {
-        Ok(flame_sum(&flame(&self.client(), "{}", Range::around_now()).await?))
+        Ok(tree_total(&query_cpu_tree(&self.client(), "{}", TimeRange::around_now()).await?))
     }
 
     pub(super) fn erase(&self, tenant: &str) -> anyhow::Result<Value> {
@@ -36,7 +37,8 @@ impl Shell {
     }
 }
 
-/// Three customers have the name `acme` in turn, and each sends one profile that the others have sent too.
+/// Checks that a new tenant inherits nothing from an erased tenant of the same name. Three customers use the name `acme` in turn, and all
+/// push one identical profile.
 async fn expect_no_inheritance(root: &Shell, fronts: [&str; 2]) -> anyhow::Result<()> {
     let at_ns = now_ns();
     for life in 0..3 {
@@ -72,12 +74,13 @@ async fn a_name_that_is_used_again_inherits_nothing() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, mut server) = start(folder.path(), &[]).await?;
     expect_no_inheritance(&root, [&root.url; 2]).await?;
-    // The log is replayed before the life is known, and must still recognise a repetition.
+    // After a crash, the server replays its write-ahead log before it has loaded the tenant's record. It must still recognise a retried
+    // push.
     root.admin("tenants create acme")?;
     let customer = root.with_new_token("customer", "acme", "push,query")?;
     let at_ns = now_ns();
     push_cpu(&customer.client(), "shop", "main 7", at_ns).await?;
-    server.crash().await?;
+    server.kill_and_restart().await?;
     push_cpu(&customer.client(), "shop", "main 7", at_ns).await?;
     ensure!(customer.total().await? == 7 && server.logged_errors().is_empty(), "{:?}", server.logged_errors());
     Ok(())
@@ -124,7 +127,8 @@ async fn a_slow_push_does_not_reach_the_next_tenant_of_its_name() -> anyhow::Res
 
 #[tokio::test]
 async fn a_second_removal_keeps_the_grace_period_and_the_suspension() -> anyhow::Result<()> {
-    let (Some(clock), folder) = (ShiftedClock::new("a_second_removal")?, tempfile::tempdir()?) else { return Ok(()) };
+    let Some(clock) = ShiftedClock::new("a_second_removal")? else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
     let mut server = Server::start(clock.options().multitenant()).await?;
     let root = prepare(folder.path())?.0.at(&server.url());
     let remove = |words: &str| {
@@ -165,7 +169,7 @@ async fn damage_stops_neither_the_bill_nor_a_removal() -> anyhow::Result<()> {
         (path.contains("/tenants/a/") && path.ends_with("/profiles.parquet"))
             || (path.contains("/admin/usage/") && path.contains("/b/"))
     };
-    for file in files(&server.data())?.into_iter().filter(|file| is_damaged(&file.to_string_lossy())) {
+    for file in list_files(&server.data_folder())?.into_iter().filter(|file| is_damaged(&file.to_string_lossy())) {
         std::fs::write(&file, vec![0; std::fs::read(&file)?.len()])?;
     }
     server.launch().await?;
@@ -185,7 +189,7 @@ async fn profiles_that_expire_before_the_daily_count_are_billed() -> anyhow::Res
     bill_expired_profiles(now_ns() - 7_200_000_000_000).await
 }
 
-/// Once its last block has gone, nothing else leads a count to that month.
+/// Once a month's last block has expired, no remaining block would cause the usage of that month to be counted again.
 #[tokio::test]
 async fn late_profiles_of_a_month_whose_blocks_have_expired_are_billed() -> anyhow::Result<()> {
     let now = chrono::DateTime::from_timestamp_nanos(now_ns());
@@ -204,7 +208,7 @@ async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
         }
         ensure!(root.client().post_status("/ingester/flush").await? == 204);
         root.admin("tenants set acme retention_period=1h")?;
-        until("the retention", async || {
+        wait_until("the retention", async || {
             Ok(server.metric("flamelake_compactor_blocks_expired_total").await? == f64::from(round))
         })
         .await?;
@@ -223,9 +227,10 @@ async fn the_star_is_not_a_tenant() -> anyhow::Result<()> {
     root.expect_refusal("admin tenants create * retention_period=90d", "stands for all tenants")?;
     root.expect_refusal("admin tokens create mixed --for a,* --right query", "stands for all tenants")?;
     all.expect_refusal(&format!("{} --tenant *", push(0, "shop")), "stands for all tenants")?;
-    // The refused push does not make it a tenant, but an earlier release can have left its folder.
-    std::fs::create_dir_all(server.data().join("tenants/*/settings"))?;
-    std::fs::write(server.data().join("tenants/*/settings/left"), "x")?;
+    // The rejected push does not create a tenant named `*`, but an earlier release may have left such a folder. It must be possible to
+    // erase it.
+    std::fs::create_dir_all(server.data_folder().join("tenants/*/settings"))?;
+    std::fs::write(server.data_folder().join("tenants/*/settings/left"), "x")?;
     ensure!(root.erase("*")?["state"] == "removed");
     all.run(&format!("{} --tenant a", push(0, "shop")))?;
     root.with_new_token("again", "*", "query").map(drop)
@@ -273,7 +278,7 @@ async fn a_customer_administers_only_its_own_tokens() -> anyhow::Result<()> {
     for path in ["/ingester/shutdown", "/api/v1/admin/tenants"] {
         let is_audit =
             |line: &str| ["a request was refused", "boss", "403", path].iter().all(|word| line.contains(word));
-        until("the audit line", async || Ok(server.log().lines().any(is_audit))).await?;
+        wait_until("the audit line", async || Ok(server.log().lines().any(is_audit))).await?;
     }
     root.admin("tenants suspend acme")?;
     own.expect_refusal("admin tokens create more --for acme --right push", "is suspended")

@@ -1,10 +1,10 @@
-//! What a restore does with tenants, tokens and bills (docs/design/backup.md#restoring).
+//! Tests how a restore treats tenants, tokens and billed usage (docs/design/backup.md#restoring).
 
 use flamelake_integration_tests::faults::copy_folder;
 
 use super::second_use::start;
 use super::*;
-use crate::backup::{self, Place, expect_refusal, folder, list_times};
+use crate::backup::{self, StorageSettings, expect_refusal, folder, list_times};
 
 async fn push_some(holder: &Shell, count: i64) -> anyhow::Result<()> {
     for number in 0..count {
@@ -23,11 +23,11 @@ fn retention_days(root: &Shell, tenant: &str) -> anyhow::Result<u64> {
 }
 
 /// Restores into a new storage, and starts a server with the same operator on it.
-async fn restore(root: &Shell, words: &str, backup: &Place) -> anyhow::Result<(Shell, Server, String)> {
+async fn restore(root: &Shell, words: &str, backup: &StorageSettings) -> anyhow::Result<(Shell, Server, String)> {
     let tokens = format!("auth.tokens-file={}", root.folder.join("tokens").display());
     let mut server =
         Server::prepare(ServerOptions::new().multitenant().flags([&tokens, "compactor.cleanup-interval=200ms"]))?;
-    let output = backup::run(words, &folder(&server.data()), backup).await?;
+    let output = backup::run(words, &folder(&server.data_folder()), backup).await?;
     server.launch().await?;
     Ok((root.at(&server.url()), server, output))
 }
@@ -37,7 +37,7 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
     let home = tempfile::tempdir()?;
     let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     root.admin("tenants create acme retention_period=400d")?;
     let [leaked, gone, paused] = [("leaked", "acme"), ("gone", "gone"), ("paused", "paused")]
@@ -53,7 +53,7 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
     root.erase("gone")?;
     root.admin("tenants create gone")?;
     let heir = root.with_new_token("heir", "gone", "push,query")?;
-    // This run would end the history of the other tenants, so it gets a copy of the backup.
+    // `--keep 0` would drop the older snapshots of the other tenants, so run it on a copy of the backup.
     let short = tempfile::tempdir()?;
     copy_folder(to.path(), short.path())?;
     let why = "gone: this run would drop 2 of the 2 profiles";
@@ -62,7 +62,10 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
     let at = format!("restore --at {}", list_times(&backup).await?[0]);
 
     let (copy, _server, output) = restore(&root, &at, &backup).await?;
-    ensure!(output.contains("the backup contains no changes after") && retention_days(&copy, "acme")? == 400, "{output}");
+    ensure!(
+        output.contains("the backup contains no changes after") && retention_days(&copy, "acme")? == 400,
+        "{output}"
+    );
     for holder in holders.iter().chain([&heir]) {
         ensure!(holder.at(&copy.url).total().await.is_err(), "{output}");
     }
@@ -75,7 +78,7 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
         ensure!(holder.at(&copy.url).total().await? == 2);
     }
     ensure!(heir.at(&copy.url).total().await.is_err() && billed(&copy, "gone")? == 2);
-    backup::run("backup", &folder(&restored.data()), &backup).await?;
+    backup::run("backup", &folder(&restored.data_folder()), &backup).await?;
     expect_refusal("backup", &storage, &backup, "changes differs from the backup's").await
 }
 
@@ -87,7 +90,7 @@ async fn another_installation_does_not_reach_the_backup() -> anyhow::Result<()> 
     let to = to?;
     let (root, production) = start(home.path(), &[]).await?;
     let (tester, staging) = start(other_home.path(), &[]).await?;
-    let storage = folder(&production.data());
+    let storage = folder(&production.data_folder());
     let backup = folder(to.path());
     let leaked = root.with_new_token("leaked", "acme", "push,query")?;
     push_some(&leaked, 1).await?;
@@ -96,7 +99,7 @@ async fn another_installation_does_not_reach_the_backup() -> anyhow::Result<()> 
         push_some(&tester.with_new_token(name, name, "push")?, 1).await?;
     }
     for words in ["backup", "backup one"] {
-        expect_refusal(words, &folder(&staging.data()), &backup, "another installation").await?;
+        expect_refusal(words, &folder(&staging.data_folder()), &backup, "another installation").await?;
     }
     root.admin("tokens revoke leaked")?;
     backup::run("backup", &storage, &backup).await?;
@@ -110,7 +113,7 @@ async fn a_removed_tenant_returns_to_a_running_server_with_its_limits_and_is_bil
     let home = tempfile::tempdir()?;
     let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     for tenant in ["acme", "reused"] {
         root.admin(&format!("tenants create {tenant} retention_period=400d"))?;
@@ -144,7 +147,8 @@ async fn a_removed_tenant_returns_to_a_running_server_with_its_limits_and_is_bil
         ensure!((holder.total().await?, billed(&root, tenant)?) == (15, bill + 1), "{tenant}");
     }
     ensure!(heir.total().await? == 1 && server.logged_errors().is_empty(), "{:?}", server.logged_errors());
-    // The erased life of `reused` has to leave the backup too, but its last copy does not go unasked.
+    // The backup must also drop the erased tenant that was named `reused`. That is the last copy of its profiles, so the command requires
+    // `--replace`.
     expect_refusal("backup acme", &storage, &backup, "reused: this run would drop 10 of the 10 profiles").await?;
     backup::run("backup acme --replace", &storage, &backup).await.map(drop)
 }
@@ -154,7 +158,7 @@ async fn during_the_grace_period_a_restore_advises_to_resume() -> anyhow::Result
     let home = tempfile::tempdir()?;
     let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     push_some(&root.with_new_token("agent", "acme", "push")?, 1).await?;
     backup::run("backup", &storage, &backup).await?;
@@ -169,7 +173,7 @@ async fn a_delete_in_a_later_life_applies_to_the_snapshots_of_the_earlier_one() 
     let home = tempfile::tempdir()?;
     let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &crate::delete::FLAGS).await?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     let agent = root.with_new_token("agent", "acme", "push")?;
     push_cpu(&agent.client(), "shop", "main 1", now_ns()).await?;
@@ -182,7 +186,8 @@ async fn a_delete_in_a_later_life_applies_to_the_snapshots_of_the_earlier_one() 
     backup::run("backup --keep 7d", &storage, &backup).await?;
     ensure!(backup::run("snapshots", &Vec::new(), &backup).await?.contains("life 0 with --at"));
 
-    // The first storage knows the delete itself. The second has only the newer snapshot.
+    // Restore twice: into the live storage, which contains the delete, and into an empty one, where the delete is known only from the newer
+    // snapshot.
     let words = format!("restore acme --at {} --as old", list_times(&backup).await?[0]);
     let output = backup::run(&words, &storage, &backup).await?;
     ensure!(output.contains("this is life 0") && output.contains("life 1 with --at"), "{output}");
@@ -198,7 +203,7 @@ async fn an_earlier_snapshot_keeps_a_later_suspension_and_a_later_tenants_retent
     let home = tempfile::tempdir()?;
     let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let storage = folder(&server.data());
+    let storage = folder(&server.data_folder());
     let backup = folder(to.path());
     push_some(&root.with_new_token("acme", "acme", "push")?, 1).await?;
     backup::run("backup --keep 7d", &storage, &backup).await?;
@@ -209,9 +214,12 @@ async fn an_earlier_snapshot_keeps_a_later_suspension_and_a_later_tenants_retent
 
     let at = format!("restore --at {}", list_times(&backup).await?[0]);
     let (copy, restored, output) = restore(&root, &at, &backup).await?;
-    ensure!(output.contains("suspended") && output.contains("newer: the tenant was created after the snapshot"), "{output}");
+    ensure!(
+        output.contains("suspended") && output.contains("newer: the tenant was created after the snapshot"),
+        "{output}"
+    );
     ensure!(copy.admin("tenants show acme")?["state"] == "suspended" && retention_days(&copy, "newer")? == 400);
-    backup::run("restore newer", &folder(&restored.data()), &backup).await?;
+    backup::run("restore newer", &folder(&restored.data_folder()), &backup).await?;
     ensure!(copy.with_new_token("reader", "newer", "query")?.total().await? == 2);
     Ok(())
 }
