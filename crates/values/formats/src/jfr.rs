@@ -27,7 +27,7 @@ use flamelake_pprof::DecodeError;
 
 use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
-use crate::jfr::reader::broken;
+use crate::jfr::reader::invalid_recording;
 use crate::jfr::schedule::Schedule;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
@@ -88,7 +88,7 @@ pub(crate) fn series(
                 unfinished = rest.len();
                 break;
             }
-            return broken("a chunk is followed by data that is not a JFR chunk");
+            return invalid_recording("a chunk is followed by data that is not a JFR chunk");
         }
     }
     if !has_chunk {

@@ -6,10 +6,10 @@
 
 use flamelake_model::varint::{VarintError, read_varint};
 
-/// A description of invalid input.
+/// The error of a [`Reader`]: a message that describes why the input is invalid.
 pub type Fault = &'static str;
 
-/// Wire type of integers.
+/// The protobuf wire type of varint-encoded integers.
 pub const VARINT: u8 = 0;
 /// Wire type of 64-bit fixed-size values.
 pub const FIXED64: u8 = 1;
@@ -33,7 +33,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the beginning of a message.
+    /// Creates a reader at the start of a message.
     pub fn new(rest: &'a [u8]) -> Self {
         Self { rest }
     }
@@ -147,7 +147,7 @@ impl<'a> Reader<'a> {
     #[inline(always)]
     pub fn take(&mut self, len: u64) -> Result<&'a [u8], Fault> {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
-        let (bytes, rest) = self.rest.split_at_checked(len).ok_or("a length runs past the end")?;
+        let (bytes, rest) = self.rest.split_at_checked(len).ok_or("a length prefix exceeds the remaining bytes")?;
         self.rest = rest;
         Ok(bytes)
     }
@@ -176,7 +176,7 @@ impl<'a> Reader<'a> {
         if self.take_tag(number, BYTES) { self.message(BYTES).map(Some) } else { Ok(None) }
     }
 
-    /// Skips the next byte if it is this tag, and returns whether it was.
+    /// Consumes the next byte if it is the tag for `number` and `wire`. Returns whether it matched.
     #[inline(always)]
     fn take_tag(&mut self, number: u8, wire: u8) -> bool {
         match self.rest {
@@ -226,14 +226,14 @@ impl<'a> Reader<'a> {
             BYTES => self.bytes().map(drop),
             FIXED32 => self.fixed(4),
             GROUP => loop {
-                let depth = depth.checked_sub(1).ok_or("groups nest too deep")?;
+                let depth = depth.checked_sub(1).ok_or("protobuf groups are nested too deeply")?;
                 match self.tag()? {
                     (end, GROUP_END) if end == number => return Ok(()),
-                    (_, GROUP_END) => return Err("a group ends that was not begun"),
+                    (_, GROUP_END) => return Err("a protobuf group ends without a matching start"),
                     (inner, wire) => self.skip_nested(inner, wire, depth)?,
                 }
             },
-            GROUP_END => Err("a group ends that was not begun"),
+            GROUP_END => Err("a protobuf group ends without a matching start"),
             _ => Err("a wire type is unknown"),
         }
     }

@@ -3,7 +3,7 @@
 use crate::FormatError;
 use crate::jfr::metadata::Classes;
 use crate::jfr::pools::Pools;
-use crate::jfr::reader::{Reader, broken};
+use crate::jfr::reader::{Reader, invalid_recording};
 
 const MAGIC: &[u8] = b"FLR\0";
 const HEADER_BYTES: usize = 68;
@@ -39,7 +39,7 @@ impl<'a> RawChunk<'a> {
             }
         }
         if header[HEADER_BYTES - 1] & FLAG_COMPRESSED == 0 {
-            return broken("it uses uncompressed integers, which are not supported");
+            return invalid_recording("it uses uncompressed integers, which are not supported");
         }
         let size = usize::try_from(number(header, 8)).unwrap_or_default();
         let Some((bytes, after)) = rest.split_at_checked(size).filter(|_| size >= HEADER_BYTES) else {
@@ -84,11 +84,13 @@ impl<'a> Chunk<'a> {
         let offset = |at| usize::try_from(number(header, at)).unwrap_or(usize::MAX);
         let pools = offset(16);
         let metadata = offset(24);
-        let Some(bytes) = chunk.get(metadata..) else { return broken("the metadata offset points outside its chunk") };
+        let Some(bytes) = chunk.get(metadata..) else {
+            return invalid_recording("the metadata offset points outside its chunk");
+        };
         let mut reader = Reader::new(bytes);
         reader.varint()?;
         if reader.varint()? != 0 {
-            return broken("the metadata offset does not point to a metadata event");
+            return invalid_recording("the metadata offset does not point to a metadata event");
         }
         let classes = Classes::read(&mut reader)?;
         let pools = Pools::read(chunk, pools, &classes)?;

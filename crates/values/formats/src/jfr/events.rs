@@ -8,7 +8,7 @@ use crate::jfr::metadata::{Class, Map};
 use crate::jfr::plan::ReadPlan;
 use crate::jfr::pools::ThreadState;
 use crate::jfr::profiles::Profiles;
-use crate::jfr::reader::{Reader, broken};
+use crate::jfr::reader::{Reader, invalid_recording};
 use crate::jfr::tally::EventCategory;
 
 /// The fields to read from a sample event.
@@ -55,7 +55,7 @@ pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(),
         let head = rest.len() - reader.left();
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         let Some((event, after)) = rest.split_at_checked(size).filter(|_| size >= head) else {
-            return broken("an event extends beyond the end of its chunk");
+            return invalid_recording("an event extends beyond the end of its chunk");
         };
         rest = after;
         if let Some(kind) = known.get_mut(&kind) {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::FormatError;
-use crate::jfr::reader::{Reader, Text, broken};
+use crate::jfr::reader::{Reader, Text, invalid_recording};
 
 /// Maximum nesting depth of elements. Real files nest root, metadata, class, field and annotation.
 const DEPTH_MAX: usize = 16;
@@ -108,7 +108,9 @@ impl Classes {
         for _ in 0..count {
             match reader.text()? {
                 Text::Inline(text) => texts.push(text),
-                Text::Pooled(_) => return broken("a metadata string refers to a constant pool, which is not allowed"),
+                Text::Pooled(_) => {
+                    return invalid_recording("a metadata string refers to a constant pool, which is not allowed");
+                }
             }
         }
         let mut builder = Builder::default();
@@ -126,7 +128,7 @@ impl Builder {
         depth: usize,
     ) -> Result<(), FormatError> {
         if depth > DEPTH_MAX {
-            return broken("its metadata is nested too deeply");
+            return invalid_recording("its metadata is nested too deeply");
         }
         reader.begin();
         reader.step()?;
@@ -226,6 +228,6 @@ fn text<'a>(reader: &mut Reader<'_>, texts: &'a [Cow<'_, str>]) -> Result<&'a st
     let at = usize::try_from(reader.varint()?).unwrap_or(usize::MAX);
     match texts.get(at) {
         Some(text) => Ok(text),
-        None => broken("its metadata refers to a string that does not exist"),
+        None => invalid_recording("its metadata refers to a string that does not exist"),
     }
 }

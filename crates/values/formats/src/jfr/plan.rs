@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::FormatError;
 use crate::jfr::metadata::{Class, Classes, Field, Kind};
-use crate::jfr::reader::{Reader, Text, broken};
+use crate::jfr::reader::{Reader, Text, invalid_recording};
 
 /// Maximum nesting depth of inline classes.
 const DEPTH_MAX: usize = 8;
@@ -143,9 +143,9 @@ fn skip_field(reader: &mut Reader<'_>, field: &Field, classes: &Classes, depth: 
             Kind::Float => drop(reader.take(4)?),
             Kind::Double => drop(reader.take(8)?),
             Kind::Text => reader.skip_text()?,
-            Kind::Inline(_) if depth >= DEPTH_MAX => return broken("its classes are nested too deeply"),
+            Kind::Inline(_) if depth >= DEPTH_MAX => return invalid_recording("its classes are nested too deeply"),
             Kind::Inline(id) => {
-                let Some(class) = classes.0.get(&id) else { return broken("a field has an unknown class") };
+                let Some(class) = classes.0.get(&id) else { return invalid_recording("a field has an unknown class") };
                 class.fields.iter().try_for_each(|field| skip_field(reader, field, classes, depth + 1))?;
             }
         }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::FormatError;
 use crate::jfr::metadata::{Class, Classes, Kind, Map};
 use crate::jfr::plan::ReadPlan;
-use crate::jfr::reader::{Reader, Text, broken};
+use crate::jfr::reader::{Reader, Text, invalid_recording};
 
 /// Maximum number of checkpoint events in a chunk.
 const CHECKPOINTS_MAX: usize = 100_000;
@@ -73,13 +73,15 @@ impl<'a> Pools<'a> {
         let mut at = offset;
         let mut end = chunk.len();
         for _ in 0..CHECKPOINTS_MAX {
-            let Some(bytes) = chunk.get(at..end) else { return broken("a checkpoint offset points outside its chunk") };
+            let Some(bytes) = chunk.get(at..end) else {
+                return invalid_recording("a checkpoint offset points outside its chunk");
+            };
             let mut reader = Reader::new(bytes);
             let size = reader.varint()?;
             let kind = reader.varint()?;
             let size = usize::try_from(size).unwrap_or(usize::MAX);
             if kind != 1 || size > bytes.len() {
-                return broken("the constant pool offset does not point to a valid checkpoint event");
+                return invalid_recording("the constant pool offset does not point to a valid checkpoint event");
             }
             let mut reader = Reader::new(&bytes[..size]);
             for _ in 0..4 {
@@ -97,10 +99,10 @@ impl<'a> Pools<'a> {
                     end = at;
                     at = before;
                 }
-                _ => return broken("a checkpoint does not link to an earlier one"),
+                _ => return invalid_recording("a checkpoint does not link to an earlier one"),
             }
         }
-        broken("it has too many checkpoints")
+        invalid_recording("it has too many checkpoints")
     }
 
     /// The frames of a stack trace, leaf first.
@@ -143,7 +145,7 @@ impl<'a> Pools<'a> {
     fn checkpoint(&mut self, reader: &mut Reader<'a>, classes: &Classes) -> Result<(), FormatError> {
         for _ in 0..reader.count()? {
             let id = reader.varint()?;
-            let Some(class) = classes.0.get(&id) else { return broken("a constant has an unknown class") };
+            let Some(class) = classes.0.get(&id) else { return invalid_recording("a constant has an unknown class") };
             let constants = Constants::of(class, classes);
             let count = reader.count()?;
             self.reserve(&constants, count.min(RESERVED_MAX));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::FormatError;
 
-/// A cursor over a chunk, event or pool, with a budget for the work spent on it.
+/// A cursor over a chunk, event or constant pool. It limits how many values may be read.
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -17,8 +17,9 @@ pub(crate) struct Reader<'a> {
 /// Maximum number of values in one constant or event. No real stack trace reaches it.
 const VALUES_MAX: usize = 1 << 18;
 
-pub(crate) fn broken<T>(what: &str) -> Result<T, FormatError> {
-    Err(FormatError::malformed(format!("the recording is broken: {what}")))
+/// Returns the error for a damaged recording. `what` describes the damage.
+pub(crate) fn invalid_recording<T>(what: &str) -> Result<T, FormatError> {
+    Err(FormatError::malformed(format!("the JFR recording is broken: {what}")))
 }
 
 impl<'a> Reader<'a> {
@@ -30,34 +31,36 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    /// Marks the start of a constant or event.
+    /// Resets the count of values at the start of a constant or event.
     pub(crate) fn begin(&mut self) {
         self.values = 0;
     }
 
-    /// Charges one value against the limits.
+    /// Counts one value, and fails if too many values have been read.
     pub(crate) fn step(&mut self) -> Result<(), FormatError> {
         self.steps(1)
     }
 
-    /// Charges several values against the limits.
+    /// Counts several values, and fails if too many values have been read.
     #[inline]
     pub(crate) fn steps(&mut self, values: usize) -> Result<(), FormatError> {
         self.values += values;
         if self.values > VALUES_MAX {
-            return broken("a constant or an event holds too many values");
+            return invalid_recording("a constant or an event has more values than the limit allows");
         }
         match self.work.checked_sub(values) {
             Some(work) => {
                 self.work = work;
                 Ok(())
             }
-            None => broken("its classes hold more values than bytes"),
+            None => invalid_recording("its metadata declares more values than the data can hold"),
         }
     }
 
     pub(crate) fn take(&mut self, bytes: usize) -> Result<&'a [u8], FormatError> {
-        let Some((taken, rest)) = self.rest.split_at_checked(bytes) else { return broken("it is cut short") };
+        let Some((taken, rest)) = self.rest.split_at_checked(bytes) else {
+            return invalid_recording("it is cut short");
+        };
         self.rest = rest;
         Ok(taken)
     }
@@ -93,13 +96,13 @@ impl<'a> Reader<'a> {
                 return Ok(value as i64);
             }
         }
-        broken("it is cut short")
+        invalid_recording("it is cut short")
     }
 
     /// Reads an element count, which must not exceed the number of remaining bytes.
     pub(crate) fn count(&mut self) -> Result<usize, FormatError> {
         let count = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
-        if count > self.left() { broken("a count runs past the end") } else { Ok(count) }
+        if count > self.left() { invalid_recording("an element count exceeds the remaining bytes") } else { Ok(count) }
     }
 
     /// Reads a string, or a reference into the string pool ([`Text::Pooled`]).
@@ -120,11 +123,11 @@ impl<'a> Reader<'a> {
             5 => {
                 let bytes = self.count()?;
                 let bytes = self.take(bytes)?;
-                // Latin-1. If it is all ASCII, it is valid UTF-8 and needs no copy.
+                // Encoding 5 is Latin-1. A pure ASCII string is also valid UTF-8 and needs no copy.
                 let latin = || bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
                 Text::Inline(if bytes.is_ascii() { lossy(bytes) } else { latin().into() })
             }
-            _ => return broken("a text has an unknown encoding"),
+            _ => return invalid_recording("a string has an unknown encoding"),
         })
     }
 
@@ -142,13 +145,14 @@ impl<'a> Reader<'a> {
                     self.varint()?;
                 }
             }
-            _ => return broken("a text has an unknown encoding"),
+            _ => return invalid_recording("a string has an unknown encoding"),
         }
         Ok(())
     }
 }
 
-/// Tries `from_utf8` first, which is several times faster than the character-by-character lossy conversion.
+/// Decodes UTF-8, replacing invalid bytes. Tries `from_utf8` first,
+/// which is several times faster than the character-by-character lossy conversion.
 fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }

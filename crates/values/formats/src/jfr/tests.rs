@@ -407,7 +407,7 @@ fn what_is_refused_says_why() {
     old[4..8].copy_from_slice(&[0, 3, 0, 1]);
     assert_eq!(refused(&old), "JFR version 3.1 is unknown: versions 1 and 2 can be read");
     let more = refused(&[&good[..], b"more"].concat());
-    assert_eq!(more, "the recording is broken: a chunk is followed by data that is not a JFR chunk");
+    assert_eq!(more, "the JFR recording is broken: a chunk is followed by data that is not a JFR chunk");
 }
 
 #[test]

@@ -192,7 +192,7 @@ fn bytes_that_are_no_message_say_where() {
     let error = frames_with(&[8, 0xff], &cpu_series(), &limits()).unwrap_err();
     assert!(matches!(error, DecodeError::Wire { at: 0, .. }), "{error}");
     let error = frames_with(&with_tail(&[vec![0x12, 0x7f]]), &cpu_series(), &limits()).unwrap_err();
-    assert!(error.to_string().contains("runs past the end"), "{error}");
+    assert!(error.to_string().contains("exceeds the remaining bytes"), "{error}");
 }
 
 #[test]
