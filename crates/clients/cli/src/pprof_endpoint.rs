@@ -188,8 +188,9 @@ fn parse_address(address: &str) -> anyhow::Result<Url> {
         _ if address.parse::<u16>().is_ok() => format!("http://localhost:{address}"),
         _ => format!("http://{address}"),
     };
-    let invalid =
-        || format!("{:?} is not an address such as http://localhost:6060", flamelake_config::mask_url_credentials(&whole));
+    let invalid = || {
+        format!("{:?} is not an address such as http://localhost:6060", flamelake_config::mask_url_credentials(&whole))
+    };
     let url = Url::parse(&whole).with_context(invalid)?;
     ensure!(matches!(url.scheme(), "http" | "https"), invalid());
     Ok(url)

@@ -1,7 +1,7 @@
 //! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
 use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::reading_text::{explain_value, to_stored_unit, is_average_of_several};
+use flamelake_analysis::reading_text::{explain_value, is_average_of_several, to_stored_unit};
 use flamelake_analysis::report::{Amount, Report};
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 /// Why a configuration is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -119,7 +119,7 @@ pub enum ConfigError {
     Invalid(String),
 }
 
-impl Coded for ConfigError {
+impl HasErrorCode for ConfigError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
     }

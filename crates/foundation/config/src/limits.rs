@@ -190,8 +190,8 @@ pub trait LimitsSource: Debug + Send + Sync {
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
     /// The table of each tenant name's current life. A tenant that is removed and created again under the same name starts a new life.
-    fn lives(&self) -> flamelake_model::Lives {
-        flamelake_model::Lives::default()
+    fn lives(&self) -> flamelake_model::TenantLives {
+        flamelake_model::TenantLives::default()
     }
     /// Whether a retention period of this tenant was set through the admin API. Older releases without that API would ignore it.
     fn has_stored_retention(&self, _tenant: &TenantId) -> bool {

@@ -119,7 +119,9 @@ pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
         let text = match which {
             Show::Defaults => spec.default.clone(),
             Show::Diff if text == spec.default => continue,
-            Show::All | Show::Diff => values.template(spec.key).map_or_else(|| mask_url_credentials(&text), str::to_owned),
+            Show::All | Show::Diff => {
+                values.template(spec.key).map_or_else(|| mask_url_credentials(&text), str::to_owned)
+            }
         };
         insert(&mut root, spec.key, to_yaml(&text, &spec));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-use flamelake_model::{Lives, TenantId};
+use flamelake_model::{TenantId, TenantLives};
 
 use crate::document::{Document, Node};
 use crate::yaml::Entry;
@@ -17,7 +17,7 @@ pub struct TenantLimits {
     defaults: Arc<Limits>,
     file: Option<PathBuf>,
     state: RwLock<State>,
-    lives: Lives,
+    lives: TenantLives,
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +73,8 @@ impl TenantLimits {
     /// start with it.
     pub fn open(defaults: Limits, file: Option<PathBuf>) -> Result<Self, ConfigError> {
         defaults.check_retentions("the configuration")?;
-        let limits = Self { defaults: Arc::new(defaults), file, state: RwLock::default(), lives: Lives::default() };
+        let limits =
+            Self { defaults: Arc::new(defaults), file, state: RwLock::default(), lives: TenantLives::default() };
         limits.reload()?;
         Ok(limits)
     }
@@ -184,7 +185,7 @@ impl LimitsSource for TenantLimits {
         Arc::clone(&self.defaults)
     }
 
-    fn lives(&self) -> Lives {
+    fn lives(&self) -> TenantLives {
         self.lives.clone()
     }
 

@@ -270,8 +270,9 @@ fn a_second_retention_below_the_first_is_refused() {
     );
     let limits = TenantLimits::open(Limits::default(), None).unwrap();
     let tenant = flamelake_model::TenantId::anonymous();
-    let set =
-        |text: &str| limits.check_api_limits_together(&tenant, &[("hourly_retention_period".into(), text.into())].into());
+    let set = |text: &str| {
+        limits.check_api_limits_together(&tenant, &[("hourly_retention_period".into(), text.into())].into())
+    };
     assert!(set("13d").is_err() && set("400d").is_ok());
 }
 

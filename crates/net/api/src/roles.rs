@@ -10,13 +10,15 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{DerivedData, BlockUnderRemoval};
+pub use self::derived::{BlockUnderRemoval, DerivedData};
 pub use self::ingester::{
     AdminTargets, AppendFrame, AppendRequest, AppendTargets, IngesterAdminApi, IngesterApi, IngesterAppendApi,
     IngesterQuery, IngesterQueryApi, IngesterSet, QueryTargets, SingleIngester, Watermark,
 };
 pub use self::member::Member;
 pub use self::own_code::OwnCodeCorrections;
-pub use self::queries::{GroupTotal, MergeStacktraces, ProfileReads, EmptyRangeQuery, Urgency, WindowQuery, WindowTotals};
+pub use self::queries::{
+    EmptyRangeQuery, GroupTotal, MergeStacktraces, ProfileReads, Urgency, WindowQuery, WindowTotals,
+};
 pub use self::source_maps::{SourceMapLookup, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use flamelake_config::{Secret, read_text};
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use parking_lot::RwLock;
 
 use crate::{Right, Rights, TenantScope, TokenGrant, User};
@@ -72,7 +72,7 @@ pub enum TokensError {
     },
 }
 
-impl Coded for TokensError {
+impl HasErrorCode for TokensError {
     fn code(&self) -> ErrorCode {
         ErrorCode::FailedPrecondition
     }

@@ -1,6 +1,6 @@
 //! Errors of the ring and of its member store.
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::member::MemberId;
 
@@ -60,7 +60,7 @@ pub enum RingError {
     Config(String),
 }
 
-impl Coded for RingError {
+impl HasErrorCode for RingError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Store(StoreError::Denied { .. }) => ErrorCode::PermissionDenied,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_runtime::memory::MemoryPressure;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
@@ -69,7 +69,7 @@ pub enum ServerError {
     },
 }
 
-impl Coded for ServerError {
+impl HasErrorCode for ServerError {
     fn code(&self) -> ErrorCode {
         ErrorCode::Unavailable
     }

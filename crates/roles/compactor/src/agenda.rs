@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, CatalogStore, RemovalReason};
-use flamelake_model::{Lives, TenantId, TenantLife};
+use flamelake_model::{TenantId, TenantLife, TenantLives};
 use parking_lot::Mutex;
 
 use crate::CompactorConfig;
@@ -127,13 +127,13 @@ impl Entry {
 pub(crate) struct Agenda {
     poll_step: Duration,
     cleanup_step: Duration,
-    lives: Lives,
+    lives: TenantLives,
     entries: Mutex<BTreeMap<TenantLife, Entry>>,
     allowed_format: Mutex<u32>,
 }
 
 impl Agenda {
-    pub(crate) fn new(config: &CompactorConfig, lives: Lives) -> Self {
+    pub(crate) fn new(config: &CompactorConfig, lives: TenantLives) -> Self {
         Self {
             poll_step: config.compaction_interval.min(config.cleanup_interval).min(POLL_STEP_MAX),
             cleanup_step: config.cleanup_interval.min(CLEANUP_STEP_MAX),

@@ -152,8 +152,9 @@ impl Compactor {
             let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
             match rewritten {
                 Some(rewritten) => apart.extend(rewritten.suspects(&fence, state).iter().map(|meta| meta.ulid)),
-                None => apart
-                    .extend(state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).map(|meta| meta.ulid)),
+                None => apart.extend(
+                    state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).map(|meta| meta.ulid),
+                ),
             }
         }
         Ok(Some(apart))

@@ -5,7 +5,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::reader::ReadError;
 use flamelake_block::writer::WriteError;
 use flamelake_catalog::CatalogError;
-use flamelake_model::{Coded, ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::StorageError;
 use flamelake_query_engine::SourceError;
 
@@ -124,7 +124,7 @@ pub enum DeleteError {
     Contention,
 }
 
-impl Coded for DeleteError {
+impl HasErrorCode for DeleteError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Storage { source, .. } => source.code(),

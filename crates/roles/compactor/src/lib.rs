@@ -41,7 +41,7 @@ pub use config::CompactorConfig;
 pub use delete::{BlockRewrite, DeleteRequest, delete_routes};
 pub use error::{DeleteError, MergeError};
 pub use merge::ProfilesBySeries;
-pub use ownership::{Ownership, OwnsAll, CompactorPosition};
+pub use ownership::{CompactorPosition, Ownership, OwnsAll};
 pub use plan::{Job, PlanLimits, Task, plan, plan_shards};
 pub use service::{Compactor, CompactorDeps};
 pub use status::{CompactorRpc, compactor_service, status_routes};

@@ -5,7 +5,7 @@
 
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::{CatalogError, CatalogState};
-use flamelake_model::{Coded as _, ErrorCode, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
 use serde::Serialize;
 use tracing::warn;
 

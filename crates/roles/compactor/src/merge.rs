@@ -139,7 +139,9 @@ impl KeptRows<'_> {
     fn to_filter(self, block: &BlockMeta, series: &Labels) -> RowFilter {
         match self {
             Self::All => RowFilter::All,
-            Self::Undeleted(predicate) => predicate.deleted_range(block, series).map_or(RowFilter::All, RowFilter::Outside),
+            Self::Undeleted(predicate) => {
+                predicate.deleted_range(block, series).map_or(RowFilter::All, RowFilter::Outside)
+            }
             Self::Listed(profiles) => RowFilter::Listed(profiles.get(series).cloned().unwrap_or_default()),
         }
     }

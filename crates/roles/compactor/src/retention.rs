@@ -88,7 +88,8 @@ impl Compactor {
         let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GraceCondition::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
-        let waits = self.deps.catalog.observe_condition(tenant, condition, expired, self.config.retention_grace).await?;
+        let waits =
+            self.deps.catalog.observe_condition(tenant, condition, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, &blocks, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);

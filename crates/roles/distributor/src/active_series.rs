@@ -94,7 +94,7 @@ pub(crate) struct ActiveSeries {
 }
 
 impl ActiveSeries {
-    pub(crate) fn new(clock: SharedClock, lives: flamelake_model::Lives) -> Self {
+    pub(crate) fn new(clock: SharedClock, lives: flamelake_model::TenantLives) -> Self {
         Self { clock, tenants: PerTenant::new(lives), swept: AtomicU64::new(0) }
     }
 

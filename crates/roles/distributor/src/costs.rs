@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use flamelake_model::{Lives, TenantId};
+use flamelake_model::{TenantId, TenantLives};
 use flamelake_wire::pushes::Cost;
 
 use crate::per_tenant::PerTenant;
@@ -20,7 +20,7 @@ pub(crate) struct Costs {
 }
 
 impl Costs {
-    pub(crate) fn new(lives: Lives) -> Self {
+    pub(crate) fn new(lives: TenantLives) -> Self {
         Self { tenants: PerTenant::new(lives) }
     }
 
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn the_costliest_come_first_and_services_are_bounded() {
-        let costs = Costs::new(Lives::default());
+        let costs = Costs::new(TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         costs.add(&tenant, "small", 1, 1, Duration::from_millis(500));
         costs.add(&tenant, "large", 5, 2, Duration::ZERO);

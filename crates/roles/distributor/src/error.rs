@@ -1,6 +1,6 @@
 //! Why a profile or a whole push was refused, and the reason under which it is counted (docs/compatibility/ingest.md#refusals).
 
-use flamelake_model::{Coded, ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_pprof::{DecodeError, RejectReason};
 
 /// Why a profile or a part of it was discarded. It is the value of the metric label `reason`.
@@ -195,7 +195,7 @@ impl From<DecodeError> for PushError {
     }
 }
 
-impl Coded for PushError {
+impl HasErrorCode for PushError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Rejected { reason, .. } => reason.code(),

@@ -126,7 +126,7 @@ mod tests {
         let tenant = TenantId::anonymous();
         let metrics = Metrics::register(
             &registry,
-            Refusals::new(FakeClock::default().shared(), flamelake_model::Lives::default()),
+            Refusals::new(FakeClock::default().shared(), flamelake_model::TenantLives::default()),
             10,
         );
         let groups = UsageGroups::from_text("{all: '{}'}").unwrap();

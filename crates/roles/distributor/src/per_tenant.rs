@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flamelake_model::{Lives, TenantId};
+use flamelake_model::{TenantId, TenantLives};
 use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -19,11 +19,11 @@ type Shard<T> = RwLock<HashMap<TenantId, (u64, Arc<Mutex<T>>)>>;
 #[derive(Debug)]
 pub(crate) struct PerTenant<T> {
     shards: Vec<Shard<T>>,
-    lives: Lives,
+    lives: TenantLives,
 }
 
 impl<T> PerTenant<T> {
-    pub(crate) fn new(lives: Lives) -> Self {
+    pub(crate) fn new(lives: TenantLives) -> Self {
         Self { shards: (0..SHARDS).map(|_| Shard::default()).collect(), lives }
     }
 
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn a_locked_tenant_delays_no_other_and_is_not_removed() {
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
-        let states = PerTenant::new(Lives::default());
+        let states = PerTenant::new(TenantLives::default());
         let busy = states.get_or_create(&tenant(0), || 0);
         let _locked = busy.lock();
         for number in 1..1000 {

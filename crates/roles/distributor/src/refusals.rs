@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use flamelake_api::roles::meter::Meter;
-use flamelake_model::{Lives, TenantId, TenantLife};
+use flamelake_model::{TenantId, TenantLife, TenantLives};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::{self, PushOutcome as Outcome, RefusalSummary};
 use parking_lot::Mutex;
@@ -54,7 +54,7 @@ fn find_outcome(refusal: &Refusal) -> Outcome {
 pub(crate) struct Refusals {
     clock: SharedClock,
     tenants: Mutex<RecentTenants>,
-    pub(crate) lives: Lives,
+    pub(crate) lives: TenantLives,
     pub(crate) meter: Arc<Meter>,
 }
 
@@ -82,7 +82,7 @@ impl RecentTenants {
 }
 
 impl Refusals {
-    pub(crate) fn new(clock: SharedClock, lives: Lives) -> Self {
+    pub(crate) fn new(clock: SharedClock, lives: TenantLives) -> Self {
         Self { clock, tenants: Mutex::default(), meter: Arc::new(Meter::new(lives.clone())), lives }
     }
 
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn the_newest_come_first_and_others_see_nothing() {
         let clock = FakeClock::at_unix_nanos(5_000_000);
-        let refusals = Refusals::new(clock.shared(), Lives::default());
+        let refusals = Refusals::new(clock.shared(), TenantLives::default());
         let a = TenantId::parse("a").unwrap();
         let b = TenantId::parse("b").unwrap();
         refusals.add(&a, refused("shop", "first"));
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn the_summary_groups_the_last_hour() {
         let clock = FakeClock::at_unix_nanos(0);
-        let refusals = Refusals::new(clock.shared(), Lives::default());
+        let refusals = Refusals::new(clock.shared(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("old", "long ago"));
         clock.advance(Duration::from_secs(3601));
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn notes_on_parts_of_profiles_replace_each_other() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), Lives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         let note = |service| DiscardReport { profiles: 0, ..refused(service, "part") };
         for refused in [refused("shop", "whole"), note("shop"), note("cart"), note("shop"), refused("shop", "whole")] {
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn many_notes_leave_room_for_refusals() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), Lives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("shop", "whole"));
         for service in 0..2 * REFUSALS_MAX {
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn a_busy_tenant_delays_no_other_and_outlasts_quiet_ones() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), Lives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
         for number in 1..=2 * TENANTS_MAX {
             refusals.add(&tenant(0), refused("s", "m"));
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn everything_is_bounded() {
         let clock = FakeClock::at_unix_nanos(0);
-        let refusals = Refusals::new(clock.shared(), Lives::default());
+        let refusals = Refusals::new(clock.shared(), TenantLives::default());
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
         let long = "s".repeat(1000);
         let text = "ö".repeat(5000);

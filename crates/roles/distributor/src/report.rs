@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use flamelake_model::{Coded as _, ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError};
 use flamelake_rpc::RpcError;
 
 use crate::error::{PushError, Reason};

@@ -1,6 +1,6 @@
 //! The errors of the ingester and their status codes.
 
-use flamelake_model::{Coded, ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TenantId};
 
 /// Why an append, a query, a flush or the start failed.
 #[derive(Debug, thiserror::Error)]
@@ -107,7 +107,7 @@ pub enum IngesterError {
     },
 }
 
-impl Coded for IngesterError {
+impl HasErrorCode for IngesterError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::HeadFull { .. } | Self::TooManyTenants { .. } | Self::LogTooLarge { .. } => {

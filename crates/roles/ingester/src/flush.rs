@@ -70,8 +70,11 @@ async fn commit_blocks(
         // With several logs, a peer may have recovered one of them. If an earlier commit is missing from the bucket, only a listing finds
         // the peer's commit. A block built without it would partly duplicate the peer's rows, and a repair could not use that block.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
-        let loaded =
-            if has_several_logs { shared.catalog.load_with_listing(tenant).await } else { shared.catalog.load(tenant).await };
+        let loaded = if has_several_logs {
+            shared.catalog.load_with_listing(tenant).await
+        } else {
+            shared.catalog.load(tenant).await
+        };
         let mut state = loaded.map_err(catalog_error)?;
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flamelake_journal::{
     Journal, JournalConfig, JournalEntry, JournalError, LateSegment, LogId, LogStore, OldEpoch, older_epochs,
 };
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_pprof::frame::Frame;
 use flamelake_runtime::Backoff;
 use tracing::{error, info, warn};

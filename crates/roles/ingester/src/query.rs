@@ -50,5 +50,7 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
     let stale =
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
-    tenant.snapshot(request.catalog_version, request.query.rows(), through).ok_or_else(|| stale(&request.tenant))
+    tenant
+        .snapshot(request.catalog_version, request.query.row_time_range(), through)
+        .ok_or_else(|| stale(&request.tenant))
 }

@@ -11,7 +11,7 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, OpenMark};
 use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs};
-use flamelake_model::{Coded as _, ErrorCode, TenantId, TimestampNs};
+use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::Frame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};

@@ -130,7 +130,7 @@ impl IngesterState {
     /// The key changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. It uses the
     /// number of removals that this process has seen, because logs are replayed before the number of the tenant's life is known.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
-        DedupKey::new(tenant, self.catalog.count_endings(tenant), service_name, id)
+        DedupKey::new(tenant, self.catalog.count_removals(tenant), service_name, id)
     }
 
     /// The open log.

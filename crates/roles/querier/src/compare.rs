@@ -88,7 +88,11 @@ impl Querier {
         baseline.name = name(&before.selector, &after.selector);
         candidate.name = name(&after.selector, &before.selector);
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
-        let cost = after.profile_types.first().and_then(|id| Subject::from_profile_type(id)).filter(|it| Subject::COSTS.contains(it));
+        let cost = after
+            .profile_types
+            .first()
+            .and_then(|id| Subject::from_profile_type(id))
+            .filter(|it| Subject::COSTS.contains(it));
         let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.usual_sample();

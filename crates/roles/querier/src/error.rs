@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 /// An error that originates in the querier.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,7 @@ pub enum QuerierError {
     Worker(#[source] tokio::task::JoinError),
 }
 
-impl Coded for QuerierError {
+impl HasErrorCode for QuerierError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,

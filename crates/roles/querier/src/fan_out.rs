@@ -90,7 +90,7 @@ impl FanOut {
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         // Most size limits are checked during the merge. The rest can only be checked on the final result.
-        Bounds::of_memory(flamelake_runtime::memory::limit()).check_whole(&answer.result)?;
+        Bounds::for_memory_limit(flamelake_runtime::memory::limit()).check_final(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
         if !answer.stats.excluded.is_empty() {

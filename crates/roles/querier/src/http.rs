@@ -111,8 +111,11 @@ impl Params {
     /// Reads the filters on samples. Each term of the parameter `stacks`, such as `focus=…`, may also be given as a separate parameter.
     fn sample_filter(&self) -> SampleFilterInput {
         let SampleParameters { profile_id, span_id, trace_id, call_site, stacks } = self.read();
-        let terms =
-            self.0.iter().filter(|(name, _)| StackFilter::has_word(name)).map(|(name, value)| write_term(name, value));
+        let terms = self
+            .0
+            .iter()
+            .filter(|(name, _)| StackFilter::is_keyword(name))
+            .map(|(name, value)| write_term(name, value));
         SampleFilterInput {
             profile_ids: profile_id,
             span_ids: span_id,

@@ -14,7 +14,7 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
         return Ok(parts.remove(0));
     }
     let mut merger = Merger::<PprofSum>::new(query, flamelake_runtime::memory::limit());
-    let is_quick = parts.is_empty() || merger.is_quick(&parts);
+    let is_quick = parts.is_empty() || merger.is_cheap_to_add(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
     let charge = Charge::reserve(held + merger.bytes_to_add(&parts)).await;
     let merge = move || {

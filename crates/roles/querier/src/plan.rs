@@ -209,7 +209,7 @@ fn reads_samples(query: &PartialQuery) -> bool {
         PartialQuery::Heatmap(heatmap) => heatmap.kind == DotKind::Span,
         _ => false,
     };
-    by_kind || !IdMatcher::all_of(&query.selection().selector).is_empty()
+    by_kind || !IdMatcher::from_selector(&query.selection().selector).is_empty()
 }
 
 /// The conditions under which a block may hold rows that match the query.
@@ -224,7 +224,7 @@ struct BlockFilter<'a> {
 
 impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
-        let (from, to) = query.rows();
+        let (from, to) = query.row_time_range();
         let selection = query.selection();
         // Coverage also reads empty profiles, whose types a partition does not list.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));

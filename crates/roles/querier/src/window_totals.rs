@@ -4,7 +4,7 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{GroupTotal, EmptyRangeQuery, WindowQuery, WindowTotals};
+use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery, WindowTotals};
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RuleValue;

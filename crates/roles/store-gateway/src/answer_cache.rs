@@ -14,7 +14,7 @@ use flamelake_debuginfo::QuerySymbolTables;
 use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialQuery, PartialResult};
 use flamelake_model::top_k::{CallTrie, Demand};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
-use flamelake_query_engine::{CacheKey, Cached, QueryCache, ServiceSum, ServiceSumBuilder, reads_symbols};
+use flamelake_query_engine::{CacheKey, CacheValue, QueryCache, ServiceSum, ServiceSumBuilder, reads_symbols};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 
@@ -63,7 +63,7 @@ impl BlockOutline {
     }
 }
 
-impl Cached for BlockOutline {
+impl CacheValue for BlockOutline {
     fn own_bytes(&self) -> usize {
         const TEXT_BYTES: usize = 48;
         let ids = self.native.iter().flat_map(|service| &service.build_ids).map(|id| id.len());
@@ -86,7 +86,7 @@ impl CachedAnswer {
     }
 }
 
-impl Cached for CachedAnswer {
+impl CacheValue for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
             PartialResult::TreeSet(trees) => trees.value_bytes(),
@@ -103,7 +103,7 @@ impl Cached for CachedAnswer {
 /// A cache entry that marks a subquery's merged tree as too large to cache, so that later queries do not merge it again.
 struct OversizedTreeMarker;
 
-impl Cached for OversizedTreeMarker {
+impl CacheValue for OversizedTreeMarker {
     fn own_bytes(&self) -> usize {
         0
     }
@@ -144,7 +144,7 @@ impl Subquery {
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
         let names_version = names.version_of(&list_build_ids(outlines, query)).await?;
-        let sources = CacheKey::of(&(&blocks, names_version));
+        let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
     }
@@ -157,7 +157,7 @@ impl Subquery {
 
 /// Returns the part of the query's range in which the blocks have profiles.
 fn find_range(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Option<TimeRange> {
-    let (from, to) = query.rows();
+    let (from, to) = query.row_time_range();
     let first = outlines.iter().map(|outline| outline.first).min()?;
     let last = outlines.iter().map(|outline| outline.last).max()?;
     TimeRange::new(first.max(from.to_ms()), last.min(to.to_ms())).ok()
@@ -212,12 +212,12 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
 }
 
 fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
-    CacheKey::of(&(sources, format!("{:?}", v1::PartialQuery::from(query))))
+    CacheKey::from_inputs(&(sources, format!("{:?}", v1::PartialQuery::from(query))))
 }
 
 /// Caches the outline of a block that a query has opened, so that later queries can look up cached answers without opening the block.
 pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
-    let key = CacheKey::of(&block.ulid);
+    let key = CacheKey::from_inputs(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
         cache.insert(key, &Arc::new(BlockOutline::new(block)));
     }
@@ -231,10 +231,10 @@ pub(crate) async fn choose_subqueries(
     blocks: &[Ulid],
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {
-    let (from, to) = query.rows();
+    let (from, to) = query.row_time_range();
     let from = from.to_ms();
     let to = to.to_ms();
-    let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::of(block)));
+    let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::from_inputs(block)));
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
@@ -322,7 +322,7 @@ impl AnswerCache {
         let (sum, is_whole) = build.await?;
         let sum = Arc::new(sum);
         if is_whole && sum.memory_bytes() <= self.sum_bytes_max {
-            cache.renew().insert(key, &sum);
+            cache.allow_evicting_own_entries().insert(key, &sum);
         }
         Ok(sum)
     }
@@ -353,7 +353,7 @@ impl AnswerCache {
                 let done = flamelake_runtime::spawn_blocking(compact).await;
                 let (fits, trees) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
                 if !fits {
-                    cache.renew().insert(subquery.key, &Arc::new(OversizedTreeMarker));
+                    cache.allow_evicting_own_entries().insert(subquery.key, &Arc::new(OversizedTreeMarker));
                 }
                 answer.result = PartialResult::TreeSet(trees);
                 fits
@@ -361,7 +361,7 @@ impl AnswerCache {
             ref other => other.memory_bytes() <= bytes_max,
         };
         if fits {
-            cache.renew().insert(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
+            cache.allow_evicting_own_entries().insert(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
         }
         Ok(answer)
     }

@@ -1,6 +1,6 @@
 //! Errors of the store-gateway.
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 /// Why a query to a store-gateway failed.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +34,7 @@ pub enum StoreGatewayError {
     Worker(#[source] tokio::task::JoinError),
 }
 
-impl Coded for StoreGatewayError {
+impl HasErrorCode for StoreGatewayError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::BadName { .. } => ErrorCode::InvalidArgument,

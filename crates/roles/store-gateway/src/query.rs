@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
-use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader};
+use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
@@ -358,9 +358,9 @@ async fn execute_plan(
     let BlockRead { shared, tenant, .. } = read;
     let plan = Arc::new(plan);
     let mut answers = PartialAnswers::default();
-    for run in plan.runs(reader)? {
+    for run in plan.prefetch_batches(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
-        let shares = split_by_work(run, |part| plan.work(reader, part), flamelake_runtime::cores());
+        let shares = split_by_work(run, |part| plan.estimate_work(reader, part), flamelake_runtime::cores());
         let ahead_bytes_max = READ_AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let reader = Arc::clone(reader);
@@ -393,7 +393,7 @@ async fn execute_partitions(
 ) -> Result<PartialAnswers, SourceError> {
     let BlockRead { shared, tenant, .. } = &read;
     let answers = async {
-        let samples = plan.samples(&reader, &query, &parts).await?;
+        let samples = plan.locate_samples(&reader, &query, &parts).await?;
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {

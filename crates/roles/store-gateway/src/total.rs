@@ -58,7 +58,7 @@ impl MergedAnswer {
     /// keep the async runtime responsive.
     pub(crate) async fn add(mut self, parts: PartialAnswers) -> Result<Self, StatusError> {
         self.charge.set(self.merger.memory_bytes() + self.merger.bytes_to_add(&parts.answers)).await;
-        let is_quick = self.merger.is_quick(&parts.answers);
+        let is_quick = self.merger.is_cheap_to_add(&parts.answers);
         // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {
             let PartialAnswers { answers, charges: _charges } = parts;

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use flamelake_distributor::read_file;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed, detect_compressed_capture};
+use flamelake_formats::{
+    AppName, DecodeLimits, Format, PushSeries, RequestParams, detect_compressed_capture, is_compressed,
+};
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
 

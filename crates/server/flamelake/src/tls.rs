@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_rpc::tls::{ListenTlsFiles, ListenTls, PeerTls, TlsError};
+use flamelake_rpc::tls::{ListenTls, ListenTlsFiles, PeerTls, TlsError};
 
 use crate::config::ServerSettings;
 

@@ -3,7 +3,7 @@
 
 use flamelake_api::roles::inquiry::to_json;
 use flamelake_block::meta::{check_checksum, with_checksum};
-use flamelake_model::{Coded, ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::{Bucket, StorageError};
 use futures::future::join_all;
 
@@ -16,7 +16,7 @@ const FOLDER: &str = "admin/changes/";
 const VERSION_MARKER: &str = "tenants/@directory";
 pub(crate) const REQUESTS_AT_ONCE: usize = 64;
 
-pub(crate) fn to_status(error: impl Coded + std::error::Error) -> StatusError {
+pub(crate) fn to_status(error: impl HasErrorCode + std::error::Error) -> StatusError {
     StatusError::from_coded(&error)
 }
 

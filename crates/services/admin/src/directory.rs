@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    Gate, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, RequestRecord, hash_token, list_possible_secrets,
+    Gate, RequestRecord, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, hash_token,
+    list_possible_secrets,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};

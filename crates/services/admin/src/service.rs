@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::AdminTargets;
 use flamelake_api::roles::inquiry::Inquiries;
-use flamelake_api::roles::meter::{Meter, DailyUsage};
+use flamelake_api::roles::meter::{DailyUsage, Meter};
 use flamelake_auth::Tokens;
 use flamelake_catalog::CatalogStore;
 use flamelake_model::{DAY_MS, TenantId};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::{Gate as _, Right, RequestRecord};
+use flamelake_auth::{Gate as _, RequestRecord, Right};
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
@@ -131,7 +131,10 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     assert!(crate::changes::append(&bucket, &mut snapshot).await.unwrap());
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {
         directory.refresh().await.unwrap();
-        assert_eq!((directory.life_of(&tenant).number, directory.limits.lives().count_endings(&tenant)), (11, endings));
+        assert_eq!(
+            (directory.life_of(&tenant).number, directory.limits.lives().count_removals(&tenant)),
+            (11, endings)
+        );
     }
 }
 
@@ -141,7 +144,11 @@ fn strangers_do_not_displace_a_known_token() {
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
         visits.note(
             RequestRecord {
-                token, sha256: "", address: at_ms.to_string(), tenant: &"ü".repeat(500), refusal: Some("revoked")
+                token,
+                sha256: "",
+                address: at_ms.to_string(),
+                tenant: &"ü".repeat(500),
+                refusal: Some("revoked"),
             },
             at_ms,
         );

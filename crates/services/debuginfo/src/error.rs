@@ -1,6 +1,6 @@
 //! Errors in converting a binary or reading its symbol table.
 
-use flamelake_model::{Coded, ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 
 /// Why a binary cannot be converted to a symbol table.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +47,7 @@ pub enum ConvertError {
     Arrow(#[from] arrow_schema::ArrowError),
 }
 
-impl Coded for ConvertError {
+impl HasErrorCode for ConvertError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Elf(_) | Self::OtherBinary { .. } | Self::NoSymbols | Self::SourceMap(_) => {

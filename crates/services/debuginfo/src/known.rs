@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_model::{ErrorCode, Lives, StatusError, TenantId, TenantLife};
+use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife, TenantLives};
 use flamelake_query_engine::CacheKey;
 use flamelake_runtime::clock::SharedClock;
 use hashbrown::HashMap;
@@ -66,7 +66,7 @@ impl KnownTables {
             Err(error) if error.code == ErrorCode::DataLoss => None,
             Err(error) => return Err(error),
         };
-        Ok(Some(TableVersion(CacheKey::of(&(stamp, upload)))))
+        Ok(Some(TableVersion(CacheKey::from_inputs(&(stamp, upload)))))
     }
 
     /// Returns the cached entry for reuse in a newer listing, or `None` if the table's stamp has changed.
@@ -83,7 +83,7 @@ impl KnownTables {
 pub(crate) struct TableListingCache {
     store: Store,
     clock: SharedClock,
-    lives: Lives,
+    lives: TenantLives,
     refresh_interval: Duration,
     tenants: Arc<Mutex<Listings>>,
 }
@@ -96,7 +96,7 @@ struct Listings {
 }
 
 impl TableListingCache {
-    pub(crate) fn new(store: Store, clock: SharedClock, lives: Lives, refresh_interval: Duration) -> Self {
+    pub(crate) fn new(store: Store, clock: SharedClock, lives: TenantLives, refresh_interval: Duration) -> Self {
         Self { store, clock, lives, refresh_interval, tenants: Arc::default() }
     }
 

@@ -22,7 +22,7 @@ pub(crate) struct TableList(pub(crate) Vec<(BuildId, TableVersion)>);
 
 impl TableList {
     pub(crate) fn version(&self) -> Option<CacheKey> {
-        (!self.0.is_empty()).then(|| CacheKey::of(self))
+        (!self.0.is_empty()).then(|| CacheKey::from_inputs(self))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use flamelake_query_engine::Cached;
+use flamelake_query_engine::CacheValue;
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId, unnamed_frame};
 use hashbrown::HashMap;
@@ -100,7 +100,7 @@ impl Default for NameLayer {
     }
 }
 
-impl Cached for NameLayer {
+impl CacheValue for NameLayer {
     fn own_bytes(&self) -> usize {
         let lists = [
             size_of_val(&self.functions[..]),

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_query_engine::{
-    BlockReader, CacheKey, PartitionInfo, ProfileSource, QueryCache, RowsId, SourceError, each_function,
+    BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, QueryCache, SourceError, for_each_function,
 };
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::{SymbolSource, unnamed_frame};
@@ -58,8 +58,8 @@ impl<'a> SymbolisedSource<'a> {
         // Key a block's layer by the block, because its symbols get a new id whenever they are decoded. Key a head's layer by its symbol
         // table, which outlives flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
-            Some(block @ RowsId::Block(..)) => Some(CacheKey::of(&(block, tables))),
-            _ => base.table_id().map(|id| CacheKey::of(&(id, tables))),
+            Some(block @ PartitionContentId::Block(..)) => Some(CacheKey::from_inputs(&(block, tables))),
+            _ => base.table_id().map(|id| CacheKey::from_inputs(&(id, tables))),
         };
         let mut layer = key.and_then(|key| self.cache.get::<NameLayer>(key)).unwrap_or_default();
         if layer.stack_count() < base.stack_count() {
@@ -184,7 +184,7 @@ impl ProfileSource for SymbolisedSource<'_> {
         Ok(Arc::new(self.overlay(part, &tables).await?))
     }
 
-    async fn names_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
         Ok(self.find_tables(part).await?.version())
     }
 
@@ -197,7 +197,7 @@ impl ProfileSource for SymbolisedSource<'_> {
             return self.source.functions(part, sink).await;
         }
         let symbols = self.symbols(part, SymbolDetail::Locations).await?;
-        each_function(&*symbols, sink).await;
+        for_each_function(&*symbols, sink).await;
         Ok(())
     }
 }

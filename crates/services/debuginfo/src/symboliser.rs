@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::{ErrorCode, Lives, StatusError, TenantId, TenantLife};
+use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife, TenantLives};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::metrics::start_at_zero;
@@ -33,7 +33,7 @@ pub struct SymboliserDeps {
     /// Where metrics are registered.
     pub registry: Registry,
     /// Part of the cache keys, so that a new tenant never sees the symbols of a removed tenant with the same name.
-    pub lives: Lives,
+    pub lives: TenantLives,
 }
 
 /// Loads and caches symbol tables, and resolves addresses with them. Cheap to clone.
@@ -46,7 +46,7 @@ pub struct Symboliser {
 struct Inner {
     store: Store,
     known: TableListingCache,
-    lives: Lives,
+    lives: TenantLives,
     tables: moka::future::Cache<TableKey, Arc<LoadedTable>>,
     metrics: Metrics,
     /// `None` if no debuginfod server is configured.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_model::source_map::content_id;
-use flamelake_model::{Coded as _, ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::RequestMemory;
 use flamelake_runtime::clock::SharedClock;

@@ -108,7 +108,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = Meaning::list_names(&Meaning::PLACES).chain(["team", "owner"]);
+    let names = Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

@@ -119,7 +119,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(Meaning::list_names(&Meaning::PLACES))
+            .chain(Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -224,7 +224,7 @@ impl ProfileReader {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else { return Ok(Vec::new()) };
         let stacks = StackFilter { granularity: Granularity::Position, ..StackFilter::parse(focus)? };
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
-        let functions = FunctionMatch::Regex(Position::all_in(function)?);
+        let functions = FunctionMatch::Regex(Position::regex_for_function(function)?);
         let result = self.read(PartialQuery::FunctionSums { selection, filter, functions }).await?;
         let mut table = FunctionTable::default();
         table.add(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);

@@ -105,8 +105,8 @@ fn fill_in(query: &str, service: &str) -> String {
 }
 
 fn to_series(series: &Value) -> RequestSeries {
-    let labels =
-        Meaning::list_names(&Meaning::PLACES).filter_map(|name| Some((name, series["metric"][name].as_str()?)));
+    let labels = Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES)
+        .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
     // A point's rate covers the time before its timestamp, so it belongs to the previous cell.
     let to_cell =
         |point: &Value| Some(((point[0].as_f64()? * 1000.0) as i64 / CELL_MS - 1, point[1].as_str()?.parse().ok()?));

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedData as _, GroupTotal, ProfileReads, EmptyRangeQuery, Urgency, WindowQuery, WindowTotals,
+    DerivedData as _, EmptyRangeQuery, GroupTotal, ProfileReads, Urgency, WindowQuery, WindowTotals,
 };
 use flamelake_config::{Limits, Secret};
 use flamelake_model::coverage::Coverage;

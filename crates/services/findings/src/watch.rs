@@ -82,8 +82,11 @@ impl Findings {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
         }
-        let mut tenants =
-            if limits.default_limits().findings_enabled { self.store.list_tenants().await? } else { limits.tenants_with_overrides() };
+        let mut tenants = if limits.default_limits().findings_enabled {
+            self.store.list_tenants().await?
+        } else {
+            limits.tenants_with_overrides()
+        };
         tenants.extend(agenda.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();

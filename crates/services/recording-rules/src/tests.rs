@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::WriteRequest;
-use flamelake_api::roles::{GroupTotal, EmptyRangeQuery, WindowQuery};
+use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
 use flamelake_model::recording_rule::{RuleSpec, StaticRules};

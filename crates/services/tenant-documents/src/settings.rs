@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_api::settings::v1;
 use flamelake_model::stack_filter::{OWN_CODE_SETTING, StackFilter};
-use flamelake_model::{ErrorCode, Lives, StatusError, TenantId};
+use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLives};
 use flamelake_object_storage::{Bucket, NumberedDocument};
 use flamelake_rpc::{Idempotent, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
@@ -41,12 +41,12 @@ pub struct Settings {
     store: NumberedDocument<SettingsDocument>,
     clock: SharedClock,
     corrections: own_code::RecentCorrections,
-    lives: Lives,
+    lives: TenantLives,
 }
 
 impl Settings {
     /// Creates the service, which stores settings in `bucket`.
-    pub fn new(bucket: Bucket, clock: SharedClock, lives: Lives) -> Self {
+    pub fn new(bucket: Bucket, clock: SharedClock, lives: TenantLives) -> Self {
         Self {
             store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"),
             clock,

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
-use flamelake_model::{Coded, ErrorCode, TenantId, TimestampNs};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, pause};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
@@ -88,7 +88,7 @@ pub enum ReadError {
     },
 }
 
-impl Coded for ReadError {
+impl HasErrorCode for ReadError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Storage { source, .. } => source.code(),

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use flamelake_model::rows::SeriesRows;
-use flamelake_model::{Coded, ErrorCode, TenantId, label_name};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId, label_name};
 use flamelake_symbols::SymbolSource;
 
 use self::column::Column;
@@ -105,7 +105,7 @@ pub enum WriteError {
     },
 }
 
-impl Coded for WriteError {
+impl HasErrorCode for WriteError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Table { .. } => ErrorCode::Internal,
@@ -381,7 +381,11 @@ impl BlockWriter {
 
     /// Like [`finish`](Self::finish), but can mark the block as a shard. A shard has at least version 2, so releases
     /// that do not support shards refuse to read it.
-    pub fn finish_with_shard(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
+    pub fn finish_with_shard(
+        self,
+        identity: BlockIdentity,
+        shard: Option<ShardIdentity>,
+    ) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
         let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);
         let block = self.block;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_block::reader::ReadError;
-use flamelake_model::{Coded, ErrorCode, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_object_storage::StorageError;
 
 /// An error of the catalog. The message or its source names the tenant or the object.
@@ -55,7 +55,7 @@ impl From<StorageError> for CatalogError {
     }
 }
 
-impl Coded for CatalogError {
+impl HasErrorCode for CatalogError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Broken { .. } | Self::Newer { .. } => ErrorCode::DataLoss,

@@ -87,14 +87,14 @@ impl CatalogStore {
     }
 
     /// Returns how often this process has seen a tenant with this name being erased.
-    pub fn count_endings(&self, tenant: &TenantId) -> u64 {
-        self.inner.limits.get().map_or(0, |limits| limits.lives().count_endings(tenant))
+    pub fn count_removals(&self, tenant: &TenantId) -> u64 {
+        self.inner.limits.get().map_or(0, |limits| limits.lives().count_removals(tenant))
     }
 
     /// Locks the cache. If an earlier tenant with the same name was erased, its cached state is dropped first.
     pub(crate) fn cache_for(&self, tenant: &TenantId) -> MutexGuard<'_, Cache> {
         let mut cache = self.inner.cache.lock();
-        cache.forget_if_erased(tenant, self.count_endings(tenant));
+        cache.forget_if_erased(tenant, self.count_removals(tenant));
         cache
     }
 

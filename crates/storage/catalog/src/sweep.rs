@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
-use flamelake_model::{Coded, ErrorCode, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_runtime::boxed;
 use tracing::{info, warn};
 

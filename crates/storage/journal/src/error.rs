@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_object_storage::StorageError;
 
 /// An error of the write-ahead log. Where it applies, the message names the log, file or object.
@@ -152,7 +152,7 @@ impl From<StorageError> for JournalError {
     }
 }
 
-impl Coded for JournalError {
+impl HasErrorCode for JournalError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::QueueFull { .. }

@@ -1,6 +1,6 @@
 //! Errors of the object store.
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::failure::{Failure, RootCause};
 
@@ -125,7 +125,7 @@ fn is_out_of_space(error: &(dyn std::error::Error + 'static)) -> bool {
     false
 }
 
-impl Coded for StorageError {
+impl HasErrorCode for StorageError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotFound { .. } => ErrorCode::NotFound,

@@ -224,7 +224,7 @@ fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
             }
         }
     };
-    let selects_ids = !IdMatcher::all_of(&query.selection().selector).is_empty();
+    let selects_ids = !IdMatcher::from_selector(&query.selection().selector).is_empty();
     let samples = if selects_ids { Some(SampleNeeds::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
     Some((ReadRequirements { samples, sums: filter.sums, ..needs }, filter))

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
-use flamelake_model::{Coded, ErrorCode, StatusError, TimestampNs};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TimestampNs};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 

@@ -6,7 +6,7 @@ use crate::SourceError;
 
 /// Returns the size limits for query results, scaled to the memory limit of this process.
 pub(crate) fn process_bounds() -> Bounds {
-    Bounds::of_memory(flamelake_runtime::memory::limit())
+    Bounds::for_memory_limit(flamelake_runtime::memory::limit())
 }
 
 /// Fails if a result has more label names or values than [`Bounds::labels`] allows.

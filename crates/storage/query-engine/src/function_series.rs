@@ -84,7 +84,7 @@ pub(crate) async fn query_function_series(
                     values.sort_unstable_by_key(|(node, _)| *node);
                     fold.run(&values);
                     cells.add_functions(*cell, fold, &*symbols, &series_query.functions);
-                    since_pause += fold.found().len();
+                    since_pause += fold.found_names().len();
                 }
                 cells.check_size()?;
                 charge.set(cells.memory_bytes()).await;

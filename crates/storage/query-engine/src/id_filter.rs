@@ -28,7 +28,7 @@ pub(crate) struct IdFilteredSource<'a> {
 impl<'a> IdFilteredSource<'a> {
     /// Wraps `source` in the filter. Returns `None` if the query's selector has no matcher on span, trace or profile ids.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
-        let matchers = IdMatcher::all_of(&query.selection().selector);
+        let matchers = IdMatcher::from_selector(&query.selection().selector);
         let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
         (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
     }

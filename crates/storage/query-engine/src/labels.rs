@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, Selection};
-use flamelake_model::service_list::{labels_of, listed_labels};
+use flamelake_model::service_list::{derive_labels, listed_labels};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
@@ -118,7 +118,7 @@ fn summaries(
     let mut sets = BTreeSet::new();
     for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {
         for type_id in &partition.profile_types {
-            let set = labels_of(&partition.service_name, type_id, names);
+            let set = derive_labels(&partition.service_name, type_id, names);
             if !set.is_empty() {
                 sets.insert(set);
             }

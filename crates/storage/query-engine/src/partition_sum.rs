@@ -72,7 +72,7 @@ impl<'a> PartitionSumReader<'a> {
         filter: &'a SampleFilter,
         cache: &'a QueryCache,
     ) -> Self {
-        let has_id_matchers = !IdMatcher::all_of(&query.selection().selector).is_empty();
+        let has_id_matchers = !IdMatcher::from_selector(&query.selection().selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
         Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
@@ -101,7 +101,8 @@ impl<'a> PartitionSumReader<'a> {
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
         // Link each tree to its cache entry, so that memory which the cache already accounts for is not also charged to the query.
-        let hand_out = |tree: SourceTree| if is_kept { tree.kept_by(Arc::<PartitionSum>::clone(&sum)) } else { tree };
+        let hand_out =
+            |tree: SourceTree| if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
 
@@ -137,7 +138,7 @@ impl<'a> PartitionSumReader<'a> {
                 rows.push((series, from.0, to.0));
                 continue;
             };
-            for &(first_ms, last_ms) in processes.ranges_of(&entry.labels) {
+            for &(first_ms, last_ms) in processes.accepted_ranges(&entry.labels) {
                 let first = from.max(TimestampMs(first_ms).to_ns());
                 let last = to.min(TimestampMs(last_ms).last_ns());
                 rows.extend((first <= last).then_some((series, first.0, last.0)));
@@ -220,7 +221,7 @@ fn build_tree(
     LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
-        Some(trie) => SourceTree::on(trie, values),
+        Some(trie) => SourceTree::from_values(trie, values),
         None => SourceTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name)),
     }
 }

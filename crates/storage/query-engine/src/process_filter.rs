@@ -27,7 +27,7 @@ impl ProcessFilteredSource<'_> {
         let entries = self.source.series(part).await?;
         let mut reads = Reads::new();
         for &one in series {
-            for &(first_ms, last_ms) in self.filter.ranges_of(&entries[one as usize].labels) {
+            for &(first_ms, last_ms) in self.filter.accepted_ranges(&entries[one as usize].labels) {
                 let from = from.max(TimestampMs(first_ms).to_ns());
                 let to = to.min(TimestampMs(last_ms).last_ns());
                 if from <= to {

@@ -43,7 +43,7 @@ pub(crate) struct SeriesFilter<'a> {
 impl<'a> SeriesFilter<'a> {
     /// Creates the filter for a label query. It includes the series whose stacks were stripped by sampling.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
-        let (from, to) = query.rows();
+        let (from, to) = query.row_time_range();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }
@@ -61,7 +61,9 @@ impl<'a> SeriesFilter<'a> {
 
     /// Decides which precomputed sums of a block give the same result as reading the individual rows.
     fn choose_sums(&self, query: &PartialQuery) -> Option<UsableSums> {
-        self.type_id.as_ref().filter(|_| !self.stripped && IdMatcher::all_of(&self.selection.selector).is_empty())?;
+        self.type_id
+            .as_ref()
+            .filter(|_| !self.stripped && IdMatcher::from_selector(&self.selection.selector).is_empty())?;
         let cells = |cell_ms: i64| TimeCells::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
@@ -118,7 +120,7 @@ impl<'a> SeriesFilter<'a> {
         };
         self.has_type_and_time(entry)
             && self.matches_labels(&entry.labels, is_of_samples)
-            && self.processes.is_none_or(|filter| !filter.ranges_of(&entry.labels).is_empty())
+            && self.processes.is_none_or(|filter| !filter.accepted_ranges(&entry.labels).is_empty())
     }
 
     /// Whether a series matches the query's profile type and time range. The selector is not tested.

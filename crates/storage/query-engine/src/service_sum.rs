@@ -64,7 +64,7 @@ impl ServiceSumBuilder {
             _ => false,
         };
         let has_whole_profiles =
-            RowFilter::new(filter).accepts_all() && IdMatcher::all_of(&selection.selector).is_empty();
+            RowFilter::new(filter).accepts_all() && IdMatcher::from_selector(&selection.selector).is_empty();
         let is_one_process = filter.processes.as_ref().is_some_and(|processes| processes.ranges.len() <= 1);
         if !is_one_sum || !has_whole_profiles || is_one_process {
             return None;

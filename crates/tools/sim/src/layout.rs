@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_compactor::{CompactorConfig, Ownership, CompactorPosition};
+use flamelake_compactor::{CompactorConfig, CompactorPosition, Ownership};
 use flamelake_model::TenantId;
 
 use crate::release::Release;

@@ -12,7 +12,11 @@ const ONE_PROCESS_MAX: f64 = 1.05;
 pub fn explain_value(reading: &Reading, unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
-            format!(" ({} in {})", format_value(reading.sum as f64, unit), format_count_with_noun(reading.profiles, "profile"))
+            format!(
+                " ({} in {})",
+                format_value(reading.sum as f64, unit),
+                format_count_with_noun(reading.profiles, "profile")
+            )
         }
         Measure::Average if is_average_of_several(reading) => {
             let together = format_reading(reading.together, &reading.value_unit);

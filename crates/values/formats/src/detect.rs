@@ -61,7 +61,8 @@ impl Format {
         if pstats::is_recognised(body) {
             return Ok(Self::Pstats);
         }
-        if let Some(foreign) = captures::binary(body).or_else(|| detect_compressed_capture(body)).or_else(|| foreign::binary(body))
+        if let Some(foreign) =
+            captures::binary(body).or_else(|| detect_compressed_capture(body)).or_else(|| foreign::binary(body))
         {
             return Err(foreign);
         }

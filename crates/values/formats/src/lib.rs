@@ -44,10 +44,10 @@ use flamelake_model::label_name;
 use flamelake_pprof::{DecodeError, ProfileHeader, RejectReason, Tables};
 
 pub use app_name::{AppName, quote_label_value};
-pub use body::{decode, declared_format};
+pub use body::{declared_format, decode};
 pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, detect_compressed_capture};
 pub use format::Format;
-pub use pprof::{is_average, derive_profile_name};
+pub use pprof::{derive_profile_name, is_average};
 pub use series::{Content, DecodedBody, PushSeries, RawProfile};
 pub use text_type::is_type_suffix;
 pub use unpack::{decompress, is_compressed};

@@ -164,7 +164,9 @@ impl Measure {
             "evented" => evented::read(profile, self.factor, frames, stacks).map(|()| 0)?,
             "sampled" => sampled(profile, self.factor, frames, stacks)?,
             _ => {
-                return Err(FormatError::malformed("a speedscope profile has a type other than `evented` or `sampled`"));
+                return Err(FormatError::malformed(
+                    "a speedscope profile has a type other than `evented` or `sampled`",
+                ));
             }
         };
         if self.timed {

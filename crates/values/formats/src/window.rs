@@ -6,7 +6,7 @@
 //! profile has to be within the window, because ingestion accepts or rejects a recording as a
 //! whole.
 
-use flamelake_model::describe_length;
+use flamelake_model::describe_duration;
 use flamelake_pprof::Tables;
 
 use crate::{Content, DecodeLimits, DecodedBody};
@@ -38,13 +38,13 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let why = if last < oldest {
         format!(
             "the recording began {} ago, which is older than the server accepts ({}; reject_older_than, retention_period)",
-            describe_length(now_ns.saturating_sub(first)),
-            describe_length(limits.age_max_ns)
+            describe_duration(now_ns.saturating_sub(first)),
+            describe_duration(limits.age_max_ns)
         )
     } else {
         format!(
             "the time of the recording is {} in the future (reject_newer_than)",
-            describe_length(last.saturating_sub(now_ns))
+            describe_duration(last.saturating_sub(now_ns))
         )
     };
     // If a long recording has just ended, its end may be recent enough although its start is not.
@@ -55,7 +55,7 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
         (true, _) => format!("{why}: it was stored with its end time"),
         (false, true) => format!("{why}: it was stored with the current time"),
         (false, false) => {
-            format!("{why}: it was stored in the {} before now", describe_length(last.saturating_sub(first)))
+            format!("{why}: it was stored in the {} before now", describe_duration(last.saturating_sub(first)))
         }
     });
 }

@@ -2,7 +2,7 @@
 
 /// Multiplies `number` (digits with at most one decimal point) by `unit` exactly, and rounds down. Returns `None` if the text is not a
 /// number or the product is too large.
-pub fn decimal_times(number: &str, unit: u64) -> Option<u64> {
+pub fn multiply_decimal(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     if (whole.is_empty() && fraction.is_empty()) || !digits(whole) || !digits(fraction) || fraction.len() > 18 {

@@ -75,7 +75,7 @@ impl fmt::Display for ErrorCode {
 }
 
 /// An error that maps to an [`ErrorCode`]. Every error enum in the workspace implements it.
-pub trait Coded {
+pub trait HasErrorCode {
     /// The code to report to the caller.
     fn code(&self) -> ErrorCode;
 }
@@ -122,7 +122,7 @@ impl StatusError {
     }
 
     /// Converts any error that has an error code, and appends the messages of its source errors.
-    pub fn from_coded<E: Coded + std::error::Error>(error: &E) -> Self {
+    pub fn from_coded<E: HasErrorCode + std::error::Error>(error: &E) -> Self {
         let mut message = error.to_string();
         let mut source = error.source();
         while let Some(cause) = source {
@@ -137,7 +137,7 @@ impl StatusError {
     }
 }
 
-impl Coded for StatusError {
+impl HasErrorCode for StatusError {
     fn code(&self) -> ErrorCode {
         self.code
     }

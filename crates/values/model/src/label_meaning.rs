@@ -46,7 +46,7 @@ use Meaning::{
 impl Meaning {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const PLACES: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const DEPLOYMENT_SCOPES: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
     pub const PROCESS_NAMES: [Self; 3] = [Pod, Instance, Host];
 

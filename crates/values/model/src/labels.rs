@@ -162,9 +162,9 @@ impl fmt::Display for Labels {
 /// Builds label sets whose names and values are interned. Such sets use less memory, and a search through many of them finds the shared
 /// names in the CPU cache.
 #[derive(Debug, Default)]
-pub struct LabelTexts(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>);
+pub struct LabelInterner(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>);
 
-impl LabelTexts {
+impl LabelInterner {
     /// Builds a label set like [`Labels::from_pairs`], but with interned strings.
     pub fn labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
         let mut builder = LabelsBuilder::default();
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn sets_with_shared_texts_equal_the_others() {
-        let mut texts = LabelTexts::default();
+        let mut texts = LabelInterner::default();
         let pairs = [("b", "1"), ("a", "2"), ("b", "3"), ("c", "")];
         let first = texts.labels(pairs);
         let second = texts.labels([("a", "9")]);

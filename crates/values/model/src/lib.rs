@@ -48,15 +48,15 @@ pub mod heatmap;
 pub mod merge;
 
 pub use answer::Answer;
-pub use decimal::decimal_times;
-pub use error_code::{Coded, ErrorCode, StatusError};
+pub use decimal::multiply_decimal;
+pub use error_code::{ErrorCode, HasErrorCode, StatusError};
 pub use integers::{ExactDivisor, common_divisor};
-pub use labels::{Label, LabelTexts, Labels, LabelsBuilder, label_name};
-pub use life::{Lives, TenantLife};
+pub use labels::{Label, LabelInterner, Labels, LabelsBuilder, label_name};
+pub use life::{TenantLife, TenantLives};
 pub use profile_id::ProfileId;
 pub use profile_type::{ProfileType, ProfileTypeError, is_state, is_state_series};
 pub use tenant::{TenantId, TenantIdError};
 pub use time::{
     DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs,
-    describe_length,
+    describe_duration,
 };

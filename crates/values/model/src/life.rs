@@ -1,7 +1,7 @@
 //! Distinguishes tenants that have used the same name at different times (docs/design/admin.md#lives).
 //!
 //! A tenant can be removed and created again under the same name. Each such use of the name is a *life*. State that can outlast a removal
-//! must be keyed by [`TenantLife`] or check [`Lives`], because the name alone is not enough.
+//! must be keyed by [`TenantLife`] or check [`TenantLives`], because the name alone is not enough.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -39,7 +39,7 @@ impl fmt::Display for TenantLife {
 /// This process's view of the current life of each tenant name. Removing a tenant immediately starts the next life of its name. Clones
 /// share their state.
 #[derive(Clone, Debug, Default)]
-pub struct Lives(Arc<RwLock<Known>>);
+pub struct TenantLives(Arc<RwLock<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -54,7 +54,7 @@ struct LaterLife {
     endings: u64,
 }
 
-impl Lives {
+impl TenantLives {
     /// Returns the current life of a tenant name, to which any new state belongs.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
         TenantLife { tenant: tenant.clone(), number: self.number(tenant) }
@@ -67,12 +67,12 @@ impl Lives {
 
     /// Counts the removals of this tenant name that this process has observed. Unlike the life number, the count does not jump when the
     /// lives are first loaded, so it is a suitable key for state that is built during startup.
-    pub fn count_endings(&self, tenant: &TenantId) -> u64 {
+    pub fn count_removals(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
 
-    /// Lists the tenant names with their [number of observed removals](Self::count_endings). Names with a count of 0 are omitted.
-    pub fn list_endings(&self) -> HashMap<TenantId, u64> {
+    /// Lists the tenant names with their [number of observed removals](Self::count_removals). Names with a count of 0 are omitted.
+    pub fn list_removal_counts(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
@@ -103,14 +103,14 @@ mod tests {
 
     #[test]
     fn learning_a_life_at_the_start_ends_none() {
-        let lives = Lives::default();
+        let lives = TenantLives::default();
         let tenant = TenantId::parse("acme").unwrap();
         assert_eq!(lives.current(&tenant).to_string(), "acme");
         lives.set(&tenant, 2);
         lives.mark_complete();
         lives.set(&tenant, 2);
-        assert_eq!((TenantLife::parse("acme@2"), lives.count_endings(&tenant)), (Some(lives.current(&tenant)), 0));
+        assert_eq!((TenantLife::parse("acme@2"), lives.count_removals(&tenant)), (Some(lives.current(&tenant)), 0));
         lives.set(&tenant, 3);
-        assert_eq!((&*lives.current(&tenant).to_string(), lives.count_endings(&tenant)), ("acme@3", 1));
+        assert_eq!((&*lives.current(&tenant).to_string(), lives.count_removals(&tenant)), ("acme@3", 1));
     }
 }

@@ -45,7 +45,7 @@ pub struct Merger<P> {
 impl<P: ProfileSum> Merger<P> {
     /// Starts with an empty result and the bounds for a memory limit in bytes.
     pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
-        Self::with_bounds(query, Bounds::of_memory(memory_limit))
+        Self::with_bounds(query, Bounds::for_memory_limit(memory_limit))
     }
 
     /// Like [`new`](Self::new), with custom bounds.

@@ -71,7 +71,7 @@ pub struct ProcessFilter {
 
 impl ProcessFilter {
     /// Returns the times at which the profiles of a series are accepted.
-    pub fn ranges_of(&self, series: &Labels) -> &[(i64, i64)] {
+    pub fn accepted_ranges(&self, series: &Labels) -> &[(i64, i64)] {
         self.ranges.get(&fingerprint(&self.sample_labels.process_of(series))).map_or(&[], Vec::as_slice)
     }
 }

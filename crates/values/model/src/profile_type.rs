@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Coded, ErrorCode, Labels, empty_profile, label_name};
+use crate::{ErrorCode, HasErrorCode, Labels, empty_profile, label_name};
 
 /// Sample types that begin with one of these prefixes are states (see [`is_state`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
@@ -95,7 +95,7 @@ pub struct ProfileTypeError {
     pub id: String,
 }
 
-impl Coded for ProfileTypeError {
+impl HasErrorCode for ProfileTypeError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
     }

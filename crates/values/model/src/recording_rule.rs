@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::selector::{MatchOp, Matcher, Selector};
-use crate::{Coded, ErrorCode, ProfileType, is_state, label_name};
+use crate::{ErrorCode, HasErrorCode, ProfileType, is_state, label_name};
 
 const METRIC_NAME_BYTES_MAX: usize = 256;
 const MATCHERS_MAX: usize = 64;
@@ -33,7 +33,7 @@ const RECORD: &str = "__record__";
 #[error("{0}")]
 pub struct RecordingRuleError(String);
 
-impl Coded for RecordingRuleError {
+impl HasErrorCode for RecordingRuleError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
     }

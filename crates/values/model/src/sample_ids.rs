@@ -120,7 +120,7 @@ impl IdMatcher {
     }
 
     /// Lists the matchers of a selector that test samples.
-    pub fn all_of(selector: &Selector) -> Vec<Self> {
+    pub fn from_selector(selector: &Selector) -> Vec<Self> {
         selector.matchers().iter().filter_map(Self::new).collect()
     }
 
@@ -169,7 +169,7 @@ mod tests {
         ];
         let selector = Selector::parse(selector).unwrap();
         let is_admitted = selector.matchers().iter().all(|matcher| admits_series(matcher, &Labels::default()));
-        let matchers = IdMatcher::all_of(&selector);
+        let matchers = IdMatcher::from_selector(&selector);
         let passing = samples.iter().filter(|(_, ids)| is_admitted && matchers.iter().all(|one| one.accepts(ids)));
         passing.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
     }

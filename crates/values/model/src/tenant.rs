@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{Coded, ErrorCode};
+use crate::{ErrorCode, HasErrorCode};
 
 /// A valid tenant id: 1 to 150 bytes of `A-Za-z0-9!-_.*'()`, not `.` or `..` (docs/compatibility/wire.md#tenants).
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -87,7 +87,7 @@ pub enum TenantIdError {
     Reserved,
 }
 
-impl Coded for TenantIdError {
+impl HasErrorCode for TenantIdError {
     fn code(&self) -> ErrorCode {
         ErrorCode::Unauthenticated
     }

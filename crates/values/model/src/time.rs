@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Coded, ErrorCode};
+use crate::{ErrorCode, HasErrorCode};
 
 /// A second, in nanoseconds.
 pub const SECOND_NS: i64 = 1_000_000_000;
@@ -110,14 +110,14 @@ pub struct TimeRangeError {
     pub end: TimestampMs,
 }
 
-impl Coded for TimeRangeError {
+impl HasErrorCode for TimeRangeError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
     }
 }
 
 /// Formats a duration in the largest unit that fits into it at least twice, such as `36 hours` or `3 days`.
-pub fn describe_length(ns: i64) -> String {
+pub fn describe_duration(ns: i64) -> String {
     let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
     let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));
     format!("{:.0} {name}", ns as f64 / unit as f64)

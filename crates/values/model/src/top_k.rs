@@ -39,7 +39,7 @@ pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CommonPaths;
 pub use self::function_fold::FunctionFold;
 pub use self::global::{GlobalTopK, TopKOutcome};
-pub use self::local::{Demand, LocalTopK, LocalTopKNode, Pruned};
+pub use self::local::{Demand, LocalTopK, LocalTopKNode, PrunedTreeSet};
 pub use self::source_tree::SourceTree;
 pub use self::whole::{KnownTries, WholeTrees};
 
@@ -115,12 +115,12 @@ impl TreeSet {
         self.add(tree);
     }
 
-    /// Returns a copy of the tree set for another demand. Each tree [holds on to](SourceTree::kept_by) `keeper`, the cache entry that
+    /// Returns a copy of the tree set for another demand. Each tree [holds on to](SourceTree::with_cache_entry) `keeper`, the cache entry that
     /// accounts for its memory.
     #[must_use]
     pub fn share(&self, demand: Demand, keeper: &Arc<dyn Any + Send + Sync>) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(demand) };
-        self.trees.iter().for_each(|tree| shared.add(tree.clone().kept_by(Arc::clone(keeper))));
+        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(keeper))));
         shared
     }
 

@@ -20,7 +20,7 @@ use hashbrown::HashTable;
 
 use self::names::NameInterner;
 use self::numbering::IdMap;
-use crate::{Coded, ErrorCode};
+use crate::{ErrorCode, HasErrorCode};
 
 pub use self::bars::OTHER;
 pub(crate) use self::bars::{Bar, Drawable, Label};
@@ -58,7 +58,7 @@ pub struct TreeDecodeError {
     pub what: &'static str,
 }
 
-impl Coded for TreeDecodeError {
+impl HasErrorCode for TreeDecodeError {
     fn code(&self) -> ErrorCode {
         ErrorCode::DataLoss
     }

@@ -1,6 +1,5 @@
 //! Appends fields to protobuf messages that another program wrote.
 
-
 use flamelake_model::varint::put_varint;
 
 use crate::write::put_bytes;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 
 /// The value of the `reason` label in the discard metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -130,7 +130,7 @@ fn describe_age(time_ns: i64, now_ns: i64, older_s: u64, newer_s: u64) -> String
     };
     let [age, limit] =
         [now_ns.saturating_sub(time_ns).saturating_abs(), (limit_s as i64).saturating_mul(1_000_000_000)]
-            .map(flamelake_model::describe_length);
+            .map(flamelake_model::describe_duration);
     format!(
         "the profile is {age} {side}, which is outside the ingestion window of {limit} ({key}): check the sender's clock"
     )
@@ -193,7 +193,7 @@ fn describe_foreign(bytes: &[u8]) -> Option<String> {
     Some(format!("{kind} ({shown:?})"))
 }
 
-impl Coded for DecodeError {
+impl HasErrorCode for DecodeError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
     }

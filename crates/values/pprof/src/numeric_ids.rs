@@ -11,7 +11,8 @@ pub(crate) fn write_as_text(profile: &mut RawProfile, message: &[u8], rewritten:
     let mut known: HashMap<(u32, u64), u32, foldhash::fast::RandomState> = HashMap::default();
     for &(at, number) in &profile.label_numbers {
         let label = &mut profile.labels[at];
-        let Some(kind) = IdLabel::of(StringBuffers { message, rewritten }.get(profile.strings[label.key as usize]))
+        let Some(kind) =
+            IdLabel::from_name(StringBuffers { message, rewritten }.get(profile.strings[label.key as usize]))
         else {
             continue;
         };

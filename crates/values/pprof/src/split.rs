@@ -71,7 +71,8 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);
     for (name, value) in series {
-        let Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) = IdLabel::of(name.as_bytes()) else {
+        let Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) = IdLabel::from_name(name.as_bytes())
+        else {
             continue;
         };
         ids.take(label, value.as_bytes());
@@ -102,13 +103,13 @@ pub(crate) fn split(
         own.clear();
         let ids = &mut split.sets[set];
         for [key, value] in normalised.label_set_at(set as u32) {
-            match IdLabel::of(text(*key)) {
+            match IdLabel::from_name(text(*key)) {
                 Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) => _ = ids.take(label, text(*value)),
                 _ => own.push((*key, *value)),
             }
         }
         // Handle Datadog's ids after the standard ones, so that they never replace a standard id.
-        own.retain(|(key, value)| !IdLabel::of(text(*key)).is_some_and(|label| ids.take(label, text(*value))));
+        own.retain(|(key, value)| !IdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value))));
         ids.group = match numbers.get(&own) {
             Some(number) => *number,
             None => {

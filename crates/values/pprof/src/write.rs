@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-
 use flamelake_model::varint::{VarintWriter, put_varint};
 
 use crate::coverage::Coverage;

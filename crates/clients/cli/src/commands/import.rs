@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use flamelake_config::{Secret, parse_duration, mask_url_credentials};
+use flamelake_config::{Secret, mask_url_credentials, parse_duration};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 

@@ -18,7 +18,10 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
-use flamelake_formats::{DetectError, Format, INSTRUMENTS_TRACE_ERROR, is_compressed, detect_compressed_capture, derive_profile_name, decompress};
+use flamelake_formats::{
+    DetectError, Format, INSTRUMENTS_TRACE_ERROR, decompress, derive_profile_name, detect_compressed_capture,
+    is_compressed,
+};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use flate2::read::GzDecoder;
@@ -536,8 +539,11 @@ fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
 
 fn unpack(bytes: Bytes) -> anyhow::Result<(Bytes, Bytes)> {
     // A capture that is refused anyway can be very large, or unfinished.
-    let plain =
-        if detect_compressed_capture(&bytes).is_some() { bytes.clone() } else { decompress(&bytes, PROFILE_BYTES_MAX as usize)? };
+    let plain = if detect_compressed_capture(&bytes).is_some() {
+        bytes.clone()
+    } else {
+        decompress(&bytes, PROFILE_BYTES_MAX as usize)?
+    };
     Ok((bytes, plain))
 }
 

@@ -5,7 +5,7 @@ use flamelake_model::heatmap::HeatmapDots;
 use flamelake_model::query::{
     PartialAnswer, PartialExemplar, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries, QueryStats, TimeSpan,
 };
-use flamelake_model::top_k::{Demand, Pruned};
+use flamelake_model::top_k::{Demand, PrunedTreeSet};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -98,9 +98,9 @@ impl From<PartialResult> for v1::PartialResult {
             }
             PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
             PartialResult::TreeSet(tree_set) => match tree_set.prune() {
-                Pruned::Top(top) => kind::Result::Treetop((&top).into()),
-                Pruned::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
-                Pruned::Whole(tree) => kind::Result::Tree(tree.encode().into()),
+                PrunedTreeSet::Top(top) => kind::Result::Treetop((&top).into()),
+                PrunedTreeSet::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
+                PrunedTreeSet::Whole(tree) => kind::Result::Tree(tree.encode().into()),
             },
             PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
             PartialResult::FunctionSums(sums) => kind::Result::FunctionSums((&sums).into()),

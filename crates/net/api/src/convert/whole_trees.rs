@@ -18,7 +18,7 @@ impl From<&WholeTrees> for partial_query::WholeTrees {
 
 impl From<partial_query::WholeTrees> for WholeTrees {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = KnownTries::of_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
+        let known = KnownTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
@@ -73,7 +73,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTr
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
     let tree = SourceTree::from_sorted_values(trie, &nodes, &values);
-    Ok(if is_known { tree.kept_by(Arc::<KnownTries>::clone(known)) } else { tree })
+    Ok(if is_known { tree.with_cache_entry(Arc::<KnownTries>::clone(known)) } else { tree })
 }
 
 /// Adds up the distances to node ids. Returns `None` if a node is the root, is listed twice, or is not in the call trie.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{DAY_MS, Lives, TenantId, TenantLife};
+use flamelake_model::{DAY_MS, TenantId, TenantLife, TenantLives};
 use flamelake_wire::admin::Work;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -38,7 +38,7 @@ impl DailyUsage {
 /// In-memory usage counters per day, tenant and service. Days are numbered from 1970, in UTC.
 #[derive(Debug)]
 pub struct Meter {
-    lives: Lives,
+    lives: TenantLives,
     /// The counts of each day, and how many pairs of tenant and service they contain.
     days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
@@ -46,7 +46,7 @@ pub struct Meter {
 
 impl Meter {
     /// Creates an empty meter. `lives` maps each tenant name to its current life, so that a recreated tenant is counted separately.
-    pub fn new(lives: Lives) -> Self {
+    pub fn new(lives: TenantLives) -> Self {
         Self { lives, days: Mutex::default(), stored_bytes: Mutex::default() }
     }
 
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn tenants_with_many_services_leave_another_its_names() {
-        let meter = Meter::new(Lives::default());
+        let meter = Meter::new(TenantLives::default());
         for entry in 0..2 * ENTRIES_MAX {
             let tenant = TenantId::parse(&format!("busy-{}", entry % 8)).unwrap();
             meter.count(0, &tenant, &entry.to_string(), |_| {});

@@ -85,7 +85,7 @@ fn local_top_k() -> LocalTopK {
 }
 
 fn whole_trees() -> WholeTrees {
-    WholeTrees { bytes_max: 1 << 20, known: KnownTries::of_ids([TrieId([1; 16]), TrieId([2; 16])]).into() }
+    WholeTrees { bytes_max: 1 << 20, known: KnownTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into() }
 }
 
 fn function_sums() -> PartialQuery {
@@ -330,7 +330,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     };
     let first = asking(KnownTries::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(KnownTries::of_tries(trees.as_ref().unwrap().tries().cloned()));
+    let second = asking(KnownTries::from_tries(trees.as_ref().unwrap().tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);
@@ -349,7 +349,7 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
             other => panic!("{other:?}"),
         }
         let read = PartialQuery::try_from(sent).unwrap();
-        assert_eq!(read.rows(), asked.rows());
+        assert_eq!(read.row_time_range(), asked.row_time_range());
         read
     };
     let PartialQuery::FunctionSeries(series) = as_before(function_sums()) else { panic!("not function series") };

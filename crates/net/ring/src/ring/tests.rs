@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_model::{Coded as _, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode as _};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::FakeClock;
 use ulid::Ulid;

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use parking_lot::{Mutex, RwLock};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
@@ -51,7 +51,7 @@ pub enum TlsError {
     },
 }
 
-impl Coded for TlsError {
+impl HasErrorCode for TlsError {
     fn code(&self) -> ErrorCode {
         ErrorCode::FailedPrecondition
     }

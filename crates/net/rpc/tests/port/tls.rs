@@ -9,7 +9,7 @@ use std::time::Duration;
 use flamelake_config::{Section as _, Values};
 use flamelake_rpc::Tenancy;
 use flamelake_rpc::peer::{PeerConfig, Peers};
-use flamelake_rpc::tls::{HttpTlsConfig, ListenTlsFiles, ListenTls, PeerTls, PeerTlsConfig};
+use flamelake_rpc::tls::{HttpTlsConfig, ListenTls, ListenTlsFiles, PeerTls, PeerTlsConfig};
 use flamelake_testkit::certificates::{Authority, CertificateFiles};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};

@@ -93,7 +93,12 @@ impl Rewritten {
     pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
-        state.blocks.values().filter(|meta| was_not_live(meta) && fence.includes_all_of(&meta.log_ranges)).cloned().collect()
+        state
+            .blocks
+            .values()
+            .filter(|meta| was_not_live(meta) && fence.includes_all_of(&meta.log_ranges))
+            .cloned()
+            .collect()
     }
 }
 

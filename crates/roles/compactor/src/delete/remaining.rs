@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
-use flamelake_block::reader::{BlockReader, ReadRequirements, ReadError};
+use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
 use flamelake_catalog::delete_objects::Fence;
 use flamelake_catalog::{CatalogState, DeletePredicate, NamedServices};
 use flamelake_model::rows::ProfileRow;
@@ -48,7 +48,9 @@ impl Compactor {
     ) -> Result<Option<Remaining>, MergeError> {
         let mut kept = KeptSums::default();
         let services = NamedServices::from_selector(&predicate.selector);
-        let sums = Vec::from_iter(state.blocks.values().filter(|meta| meta.is_hourly && fence.includes_any_of(&meta.log_ranges)));
+        let sums = Vec::from_iter(
+            state.blocks.values().filter(|meta| meta.is_hourly && fence.includes_any_of(&meta.log_ranges)),
+        );
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
             if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.may_be_in(meta) {
@@ -78,7 +80,7 @@ impl Compactor {
         let admitted = reader.meta().partitions.iter();
         let admitted = admitted.filter(|part| predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name));
         let parts = Vec::from_iter(admitted.map(|part| part.part));
-        let needs = ReadRequirements { profiles: true, ..Needs::default() };
+        let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
         let (from, to) = times_of_sums(predicate);
         let start = predicate.range.start().0;
         let end = predicate.range.end().0;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, ReadRequirements, ReadAhead, SampleNeeds};
+use flamelake_block::reader::{BlockReader, ReadAhead, ReadRequirements, SampleNeeds};
 use flamelake_model::rows::SampleColumns;
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;

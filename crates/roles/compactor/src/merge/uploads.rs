@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_block::writer::FinishedBlock;
-use flamelake_model::{Coded as _, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode as _};
 use flamelake_object_storage::{Bucket, StorageError, Upload};
 use tracing::warn;
 

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
-use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, Job, Ownership, OwnsAll, CompactorPosition, Task};
+use flamelake_compactor::{
+    Compactor, CompactorConfig, CompactorPosition, DeleteRequest, Job, Ownership, OwnsAll, Task,
+};
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{Fault, Operation};

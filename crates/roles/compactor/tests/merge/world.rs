@@ -20,7 +20,7 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
+use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{Faults, FaultyStore};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
@@ -502,7 +502,7 @@ fn text(result: PartialResult) -> Vec<String> {
         PartialResult::Tree(tree) => tree.stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
             let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &Demand::default());
-            let Verdict::Exact(top_k) = verdict else { panic!("{verdict:?}") };
+            let TopKOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }
         PartialResult::Pprof(bytes) => pprof_text(&bytes),

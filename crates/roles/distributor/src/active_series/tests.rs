@@ -18,7 +18,7 @@ struct Harness {
 impl Harness {
     fn new(series_max: usize, services_max: usize) -> Self {
         let clock = FakeClock::default();
-        let active = ActiveSeries::new(clock.shared(), flamelake_model::Lives::default());
+        let active = ActiveSeries::new(clock.shared(), flamelake_model::TenantLives::default());
         Self { clock, active, tenant: TenantId::anonymous(), limits: SeriesLimits { series_max, services_max } }
     }
 

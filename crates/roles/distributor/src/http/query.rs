@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use flamelake_analysis::moment::parse_moment_ns;
-use flamelake_formats::{AppName, Format, RequestParams, is_average, declared_format};
+use flamelake_formats::{AppName, Format, RequestParams, declared_format, is_average};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
@@ -18,8 +18,9 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
     let is_now = get("now") == "true";
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
-    let time =
-        |key: &str| Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_moment_ns(text, now_ns));
+    let time = |key: &str| {
+        Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_moment_ns(text, now_ns))
+    };
     let from_ns = time("from").unwrap_or(now_ns);
     // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.
     let until_ns = time("from").and(time("until")).unwrap_or(from_ns);

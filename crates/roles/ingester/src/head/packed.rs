@@ -3,8 +3,8 @@
 //! The bytes are varints. The first is the greatest common divisor of the values. Then each sample has the difference from the previous
 //! stack id, and its value divided by that divisor. This works well because the values of a CPU profile are small multiples of its period.
 
-use flamelake_model::varint::VarintWriter;
 use flamelake_model::common_divisor;
+use flamelake_model::varint::VarintWriter;
 use flamelake_pprof::reader::Reader;
 
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{StatusError, TimestampNs};
-use flamelake_query_engine::{PartitionInfo, ProfileSource, RowsId, SourceError};
+use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
@@ -79,7 +79,7 @@ fn add_partitions(
 fn info(partition: &PartitionHead, part: u32, above: u64) -> PartitionInfo {
     PartitionInfo {
         part,
-        rows_id: Some(RowsId::Head { revision: partition.revision, above }),
+        rows_id: Some(PartitionContentId::Head { revision: partition.revision, above }),
         service_name: Arc::clone(&partition.service_name),
         profile_types: partition.profile_types.iter().cloned().collect(),
         native_build_ids: partition.symbols.native_build_ids(),

@@ -70,7 +70,7 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
     for matcher in query.selection().selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
         let name = matcher.name();
         let value = matcher.value();
-        let (label, digits, field) = match IdLabel::of(name.as_bytes()) {
+        let (label, digits, field) = match IdLabel::from_name(name.as_bytes()) {
             Some(label @ IdLabel::Span) => (label, 16, "span_selector"),
             Some(label @ IdLabel::Trace) => (label, 32, "trace_id_selector"),
             _ => continue,

@@ -206,7 +206,8 @@ impl<'a> SideReader<'a> {
             stacks.rules.extend(focus.rules.iter().cloned());
             stacks.granularity = Granularity::Position;
         });
-        let (table, _charge) = by_position.table(&FunctionMatch::Regex(Position::all_in(function)?)).await?;
+        let (table, _charge) =
+            by_position.table(&FunctionMatch::Regex(Position::regex_for_function(function)?)).await?;
         let (lines, _) = table.lines(function, &Reading::default());
         Ok(lines)
     }

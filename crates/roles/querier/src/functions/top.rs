@@ -61,7 +61,7 @@ impl Querier {
 
 /// Keeps the `limit` functions with the highest sums. Ties are ordered by group and name.
 fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit: usize) -> Vec<PartialFunctionSeries> {
-    let value = |point: &FunctionPoint| i128::from(by.of(point));
+    let value = |point: &FunctionPoint| i128::from(by.value_at(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
     // Free the unused capacity, because the list stays in memory during the second query and is not charged to the memory budget.

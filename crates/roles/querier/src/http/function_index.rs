@@ -99,7 +99,7 @@ impl Shares {
 
     fn line(&self, service: &str, function: &str, by: FunctionValue) -> Vec<Option<f64>> {
         let points = self.functions.get(service).and_then(|functions| functions.get(function));
-        let values = points.into_iter().flatten().map(|point| (point.timestamp, by.of(point)));
+        let values = points.into_iter().flatten().map(|point| (point.timestamp, by.value_at(point)));
         let totals = self.totals.get(service).cloned().unwrap_or_else(|| self.grid.dense(std::iter::empty()));
         let share = |(value, total): (i64, i64)| (total > 0).then(|| value as f64 / total as f64);
         self.grid.dense(values).into_iter().zip(totals).map(share).collect()

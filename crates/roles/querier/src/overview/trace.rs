@@ -71,8 +71,9 @@ impl Querier {
     ) -> Result<Vec<Selection>, StatusError> {
         let (label, value) = id.label();
         let mut found = Vec::new();
-        for source in
-            sources.iter().filter(|it| matches!(Topic::from_kind(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
+        for source in sources
+            .iter()
+            .filter(|it| matches!(Topic::from_kind(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
         {
             let source = source.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<Dot>>::new();
@@ -89,7 +90,8 @@ impl Querier {
         let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
         if let Some((first, ..)) = found.first() {
             let mostly = if Topic::from_kind(&first.kind) == Topic::Cpu { "" } else { ", but no CPU time" };
-            report.summary = format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
+            report.summary =
+                format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
         }
 
         let mut places = BTreeMap::new();
@@ -166,7 +168,8 @@ impl Querier {
         let mut services: BTreeSet<String> = self.execute(caller, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
-            let waiting = Vec::from_iter(sources.iter().filter(|source| Topic::from_kind(&source.kind) == Topic::Waiting));
+            let waiting =
+                Vec::from_iter(sources.iter().filter(|source| Topic::from_kind(&source.kind) == Topic::Waiting));
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
                 let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
@@ -185,7 +188,8 @@ impl Querier {
         let (mut sources, missing) = self.list_sources(caller, place).await?;
         report.missing.extend(missing.into_iter().filter(|kind| kind.topic == Topic::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
-        sources.retain(|source| Topic::from_kind(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
+        sources
+            .retain(|source| Topic::from_kind(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
         let mut measured = Vec::new();
         for source in &sources {
             measured.push(source.measure_without_idle_threads(None).await?);

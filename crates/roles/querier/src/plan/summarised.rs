@@ -8,7 +8,7 @@ use std::sync::Arc;
 use flamelake_catalog::{Service, Ulid};
 use flamelake_model::merge::Bounds;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
-use flamelake_model::service_list::{labels_of, listed_labels};
+use flamelake_model::service_list::{derive_labels, listed_labels};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
@@ -116,9 +116,9 @@ impl Plan {
 fn list(services: &HashSet<Arc<Service>>, names: &[String], wants_values: bool) -> Result<PartialResult, StatusError> {
     let mut sets = BTreeSet::new();
     for service in services {
-        let all = service.profile_types.iter().map(|id| labels_of(&service.name, id, names));
+        let all = service.profile_types.iter().map(|id| derive_labels(&service.name, id, names));
         sets.extend(all.filter(|set| !set.is_empty()));
-        Bounds::of_memory(flamelake_runtime::memory::limit()).check_labels(sets.len())?;
+        Bounds::for_memory_limit(flamelake_runtime::memory::limit()).check_labels(sets.len())?;
     }
     if !wants_values {
         return Ok(PartialResult::LabelSets(sets));

@@ -230,8 +230,9 @@ impl<'a> TableReader<'a> {
     /// Adds the lines of one function, and the costliest line of every function.
     pub(super) async fn add_lines(&mut self, report: &mut Report) -> Result<(), StatusError> {
         if let Some(function) = self.checked.focus.as_deref().filter(|_| self.checked.input.has(Part::Lines)) {
-            let (table, _charge) =
-                self.read_table(Rows::Positions, &FunctionMatch::Regex(Position::all_in(function)?)).await?;
+            let (table, _charge) = self
+                .read_table(Rows::Positions, &FunctionMatch::Regex(Position::regex_for_function(function)?))
+                .await?;
             let (lines, note) = table.lines(function, &report.total);
             report.lines = lines;
             report.notes.extend(note);

@@ -82,7 +82,8 @@ impl Querier {
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
         if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_list()?, top_k))) {
-            let expected = ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() };
+            let expected =
+                ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
                 let mut builder = render::decode_builder(merged)?;

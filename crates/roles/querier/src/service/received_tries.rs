@@ -25,13 +25,13 @@ impl ReceivedTries {
 
     pub(super) fn known_tries(&self, tenants: &[TenantId]) -> KnownTries {
         let entries = self.entries.lock();
-        KnownTries::of_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
+        KnownTries::from_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
     }
 
     /// Caches the call tries of an answer that came from other processes, and evicts entries that no longer fit.
     pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &TreeSet) {
         let mut ids = HashSet::new();
-        let received = trees.tries().filter(|trie| trie.is_received() && trie.kept_bytes().is_some());
+        let received = trees.tries().filter(|trie| trie.is_received() && trie.cache_charge_bytes().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
         if received.is_empty() {
             return;
@@ -41,7 +41,7 @@ impl ReceivedTries {
         received.into_iter().for_each(|trie| entries.push_front((tenants.to_vec(), Arc::clone(trie))));
         let mut room = self.bytes_max;
         entries.retain(|(_, trie)| {
-            let rest = trie.kept_bytes().and_then(|bytes| room.checked_sub(bytes));
+            let rest = trie.cache_charge_bytes().and_then(|bytes| room.checked_sub(bytes));
             room = rest.unwrap_or(room);
             rest.is_some()
         });
@@ -65,7 +65,7 @@ mod tests {
         tree.add(std::iter::repeat_n(name, 2000), 1);
         let own = SourceTree::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());
-        trees.add(if is_received { SourceTree::on(received, own.values().collect()) } else { own });
+        trees.add(if is_received { SourceTree::from_values(received, own.values().collect()) } else { own });
         trees
     }
 
@@ -73,10 +73,10 @@ mod tests {
     fn the_most_recently_used_tries_stay_and_only_their_tenant_names_them() {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).tries().next().unwrap());
-        let kept = ReceivedTries::new(2 * trie("a").kept_bytes().unwrap());
+        let kept = ReceivedTries::new(2 * trie("a").cache_charge_bytes().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
-        assert_eq!(kept.known_tries(&shop), KnownTries::of_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&shop), KnownTries::from_tries([trie("a"), trie("c")]));
         assert_eq!(kept.known_tries(&bank), KnownTries::default());
         kept.forget(&shop[0]);
         assert_eq!(kept.known_tries(&shop), KnownTries::default());

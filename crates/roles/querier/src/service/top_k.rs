@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
-use flamelake_model::top_k::{Demand, GlobalTopK, TreeSet, Verdict, WholeTrees};
+use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome, TreeSet, WholeTrees};
 use flamelake_runtime::query_memory::{Charge, QueryMemory};
 use futures::future::try_join_all;
 
@@ -25,7 +25,7 @@ pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
 /// What the blocking task of a round returns: the finished drawing, or only the verdict of the search if it could not draw yet.
 enum Round<const SIDES: usize, T> {
     Drawing(T, Charge),
-    Verdict(Verdict<SIDES>),
+    Verdict(TopKOutcome<SIDES>),
 }
 
 impl Querier {
@@ -62,7 +62,7 @@ impl Querier {
                 drop(charges);
                 match verdict {
                     // Drawing at once saves a change of thread, and the global top-k is still in the CPU's cache.
-                    Verdict::Exact(top_k) if try_charge_drawing(&mut drawing, top_k.node_count() * SIDES) => {
+                    TopKOutcome::Exact(top_k) if try_charge_drawing(&mut drawing, top_k.node_count() * SIDES) => {
                         Round::Drawing(draw(top_k), drawing)
                     }
                     verdict => Round::Verdict(verdict),
@@ -74,12 +74,12 @@ impl Querier {
                     return Ok(Some(value));
                 }
                 // The nodes are certain, but the memory for drawing was not free. Wait for it here rather than on a blocking thread.
-                Round::Verdict(Verdict::Exact(top_k)) => {
+                Round::Verdict(TopKOutcome::Exact(top_k)) => {
                     charge_drawing(top_k.node_count() * SIDES).await;
                     return Ok(Some(run_blocking(move || draw(top_k)).await?));
                 }
-                Round::Verdict(Verdict::Open(next)) => demand = next,
-                Round::Verdict(Verdict::NeedsWholeTrees) => break,
+                Round::Verdict(TopKOutcome::NeedsAnotherRound(next)) => demand = next,
+                Round::Verdict(TopKOutcome::NeedsWholeTrees) => break,
             }
             self.shared.metrics.later_rounds.inc();
         }

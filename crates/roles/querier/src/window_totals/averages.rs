@@ -34,7 +34,7 @@ impl Querier {
             return Ok(Vec::new());
         }
         if total.measure != Measure::Average {
-            return Err(StatusError::from_coded(&RuleValue::refusal(&query.profile_type)));
+            return Err(StatusError::from_coded(&RuleValue::not_a_state_error(&query.profile_type)));
         }
         let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
         let mut sums = None;

@@ -1,6 +1,6 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
-use flamelake_api::roles::{IngesterSet, EmptyRangeQuery};
+use flamelake_api::roles::{EmptyRangeQuery, IngesterSet};
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};

@@ -18,7 +18,7 @@ use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selectio
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::top_k::{CallTrie, Demand, GlobalTopK, KnownTries, Verdict, WholeTrees};
+use flamelake_model::top_k::{CallTrie, Demand, GlobalTopK, KnownTries, TopKOutcome, WholeTrees};
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_query_engine::{Merger, execute};
@@ -171,22 +171,22 @@ impl World {
         let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
         let mut demand = Demand::first(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(KnownTries::of_tries(self.known_tries.clone()));
+            let known = Arc::new(KnownTries::from_tries(self.known_tries.clone()));
             demand.whole = Some(WholeTrees { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.tries().filter(|trie| trie.is_received()).cloned());
             match GlobalTopK::find([trees], MAX_NODES, &demand) {
-                Verdict::Exact(top_k) => {
+                TopKOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),
                         FlameGraph::new(&expected.view(Some(MAX_NODES))),
                         "{whole:?}"
                     );
                 }
-                Verdict::Open(next) => demand = next,
-                Verdict::NeedsWholeTrees => break,
+                TopKOutcome::NeedsAnotherRound(next) => demand = next,
+                TopKOutcome::NeedsWholeTrees => break,
             }
         }
         panic!("three rounds were not enough for an exact flame graph of {whole:?}");

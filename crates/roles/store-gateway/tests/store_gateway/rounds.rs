@@ -9,7 +9,7 @@ use std::time::Duration;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader};
+use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
@@ -356,7 +356,7 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
     let dots = HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: DotKind::Profile, labels: false };
     for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
         let plan = BlockPlan::new(&reader, &reader, &query).await.unwrap().unwrap();
-        assert!(plan.work(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
+        assert!(plan.estimate_work(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
         let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let whole = execute(&reader, &query).await.unwrap();
         assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");

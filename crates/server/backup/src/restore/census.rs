@@ -244,7 +244,7 @@ async fn read_rows(
     let partitions =
         reader.meta().partitions.iter().filter(|partition| window.services.contains(&partition.service_name));
     let parts = Vec::from_iter(partitions.map(|partition| partition.part));
-    let needs = ReadRequirements { profiles: true, ..Needs::default() };
+    let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
     let from = TimestampNs(window.period.first_ns);
     let to = TimestampNs(window.period.last_ns);
 

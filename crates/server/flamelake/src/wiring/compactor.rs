@@ -5,7 +5,9 @@ use std::sync::Arc;
 use flamelake_admin::{Admin, Directory};
 use flamelake_api::roles::inquiry::Topic;
 use flamelake_cluster::RingMembers;
-use flamelake_compactor::{Compactor, CompactorDeps, Ownership, CompactorPosition, compactor_service, delete_routes, status_routes};
+use flamelake_compactor::{
+    Compactor, CompactorDeps, CompactorPosition, Ownership, compactor_service, delete_routes, status_routes,
+};
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
-use flamelake_block::reader::{BlockReader, ReadRequirements, ReadError};
+use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Coded as _, DAY_MS, ErrorCode, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs};
+use flamelake_model::{
+    DAY_MS, ErrorCode, HasErrorCode as _, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs,
+};
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_runtime::{pause, format_error_chain};
+use flamelake_runtime::{format_error_chain, pause};
 use tracing::warn;
 
 use crate::changes::to_status;
@@ -172,7 +174,7 @@ pub(super) async fn read_ids(
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
     let parts = Vec::from_iter(parts.map(|partition| partition.part));
-    let needs = ReadRequirements { profiles: true, ..Needs::default() };
+    let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
     for run in reader.split_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {

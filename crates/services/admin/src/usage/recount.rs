@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{DerivedData, BlockUnderRemoval};
+use flamelake_api::roles::{BlockUnderRemoval, DerivedData};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;

@@ -48,7 +48,10 @@ impl RestoreCredit {
         for day in days_of(block) {
             let times = [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns()];
             let failed = |error| {
-                StatusError::unavailable(format!("count the profiles of a restored block: {}", format_error_chain(&error)))
+                StatusError::unavailable(format!(
+                    "count the profiles of a restored block: {}",
+                    format_error_chain(&error)
+                ))
             };
             let mut gained = read_ids(bucket, owner, block, times).await.map_err(failed)?;
             gained.retain(|_, ids| !ids.is_empty());

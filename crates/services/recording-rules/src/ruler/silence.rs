@@ -54,7 +54,8 @@ impl Ruler {
             // out to have profiles.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
-            let query = EmptyRangeQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
+            let query =
+                EmptyRangeQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
             if !self.is_silent(query).await {
                 return None;
             }

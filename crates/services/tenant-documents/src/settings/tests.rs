@@ -13,7 +13,7 @@ fn service() -> (Settings, Faults) {
     let faults = Faults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
     let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-    (Settings::new(bucket, SystemClock::shared(), flamelake_model::Lives::default()), faults)
+    (Settings::new(bucket, SystemClock::shared(), flamelake_model::TenantLives::default()), faults)
 }
 
 fn tenant(name: &str) -> TenantId {

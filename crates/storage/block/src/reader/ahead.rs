@@ -243,8 +243,8 @@ impl BlockReader {
             let rows = self.rows(*part, Table::Profiles)?;
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
-        let mut wanted =
-            self.table_rows(&parts, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
+        let mut wanted = self
+            .table_rows(&parts, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }

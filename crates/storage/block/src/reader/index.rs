@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray, MapArray, StringArray};
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::{LabelTexts, Labels, ProfileId, TimestampNs, label_name};
+use flamelake_model::{LabelInterner, Labels, ProfileId, TimestampNs, label_name};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -203,7 +203,7 @@ fn decode_ids(columns: &Columns<'_>) -> Result<Vec<ProfileId>, ReadError> {
 
 fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
     let mut out = Vec::with_capacity(columns.rows());
-    let mut texts = LabelTexts::default();
+    let mut texts = LabelInterner::default();
     for part in columns.parts::<MapArray>("labels")? {
         for at in 0..part.len() {
             let entries = part.value(at);

@@ -139,7 +139,7 @@ impl FunctionTree {
             return Err(stacks.damaged(format!("stack {bad} refers to a call tree node that does not exist")));
         }
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
-        let trie = CallTrie::in_preorder(node_parents, node_names, names.text, name_ends);
+        let trie = CallTrie::from_preorder(node_parents, node_names, names.text, name_ends);
         let trie = Arc::new(trie.ok_or_else(|| nodes.damaged("the nodes of the call tree are not in preorder"))?);
         Ok(Self { stack_nodes, trie, function_names })
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_model::varint::put_varint;
 use bytes::Bytes;
+use flamelake_model::varint::put_varint;
 use parquet::basic::{BoundaryOrder, Compression, Encoding, Type};
 use parquet::column::page::{CompressedPage, Page, PageWriter};
 use parquet::column::writer::ColumnCloseResult;

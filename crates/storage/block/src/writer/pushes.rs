@@ -59,7 +59,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
-            let summary = PushSummary::of_push(0, weight);
+            let summary = PushSummary::from_push(0, weight);
             for own in &pool.processes {
                 members.extend(own.iter().map(|&series| PushRow {
                     series,
@@ -152,7 +152,7 @@ impl Pushes<'_> {
     /// Returns one unmerged row for each profile of a series.
     fn rows_of(&self, series: u32) -> impl Iterator<Item = PushRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
-            let summary = PushSummary::of_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
+            let summary = PushSummary::from_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
             PushRow { series, owner, summary, total: row.total }
         })
     }

@@ -9,7 +9,7 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_catalog::{
     CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, InvalidCommit, SweepReport, Ulid,
 };
-use flamelake_model::{Coded, ErrorCode, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};

@@ -413,7 +413,8 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] = ["lost/1", "kept/1"].map(|log| Commit::for_marks(&[installation.catalog.new_mark(log)], &[]));
+        let [lost, kept] =
+            ["lost/1", "kept/1"].map(|log| Commit::for_marks(&[installation.catalog.new_mark(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);

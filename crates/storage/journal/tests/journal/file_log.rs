@@ -8,7 +8,7 @@ use flamelake_config::ByteSize;
 use flamelake_journal::file_log::FileFaults;
 use flamelake_journal::suite::{entry, replay, replay_entries, start};
 use flamelake_journal::{FileLogStore, JournalError, JournalMetrics, LogStore, older_epochs, suite};
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
 

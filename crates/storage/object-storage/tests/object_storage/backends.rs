@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_model::{Coded, ErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
 use flamelake_object_storage::{Bucket, BucketDeps, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite};
 use object_store::memory::InMemory;

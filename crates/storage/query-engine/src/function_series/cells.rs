@@ -96,7 +96,7 @@ impl FunctionSeriesBuilder {
         symbols: &dyn SymbolSource,
         wanted: &FunctionMatch,
     ) {
-        for &name in fold.found() {
+        for &name in fold.found_names() {
             let function = self.function(name, symbols, wanted);
             let [own, total] = fold.sums_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {

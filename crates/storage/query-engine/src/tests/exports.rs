@@ -1,6 +1,6 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
+use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome};
 use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, finish_encoded};
 
 use super::*;
@@ -62,7 +62,7 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     let mut merger = Merger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
-        Verdict::Exact(top_k) => top_k,
+        TopKOutcome::Exact(top_k) => top_k,
         other => panic!("complete trees must give an exact result in the first round: {other:?}"),
     }
 }

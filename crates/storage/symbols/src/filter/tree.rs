@@ -61,7 +61,7 @@ impl FilteredSymbols {
             node_names[*id as usize] = node.name;
         }
         let trie =
-            CallTrie::in_preorder(parents, node_names, names.text, names.ends).expect("the nodes are in preorder");
+            CallTrie::from_preorder(parents, node_names, names.text, names.ends).expect("the nodes are in preorder");
         let stack_nodes = stacks.iter().map(|stack| ids[nodes[stack.end as usize] as usize]).collect();
         Self { stack_nodes, trie: Arc::new(trie) }
     }
@@ -75,7 +75,8 @@ impl FilteredSymbols {
             let is_shown = stacks[at].flags & STARTS != 0;
             has_frames[at] = is_shown && (has_frames[parent as usize] || !matcher.frames_of(location).is_empty());
         }
-        let trie = CallTrie::in_preorder(vec![0; 2], vec![0; 2], String::new(), vec![0]).expect("one node is in order");
+        let trie =
+            CallTrie::from_preorder(vec![0; 2], vec![0; 2], String::new(), vec![0]).expect("one node is in order");
         let stack_nodes = stacks.iter().map(|stack| u32::from(has_frames[stack.end as usize])).collect();
         Self { stack_nodes, trie: Arc::new(trie) }
     }
@@ -87,7 +88,7 @@ impl FilteredSymbols {
             (0..symbols.function_node_count()).map(|node| if node == 0 { (0, 0) } else { describe(node) }),
         );
         let mut ends = Vec::from_iter((0..symbols.stack_count()).map(|stack| (symbols.function_node(stack), ())));
-        let trie = CallTrie::of_paths(&mut ends, nodes.len(), |node| nodes[node as usize], |name| symbols.name(name));
+        let trie = CallTrie::from_paths(&mut ends, nodes.len(), |node| nodes[node as usize], |name| symbols.name(name));
         Self { stack_nodes: ends.into_iter().map(|(node, ())| node).collect(), trie: Arc::new(trie) }
     }
 }

@@ -255,7 +255,9 @@ pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_loa
     let count = |side: usize| table.columns_of(Row::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
-        few if few < least as u64 => format!("the {name} has {}, {least} are the fewest", format_count_with_noun(few, "profile")),
+        few if few < least as u64 => {
+            format!("the {name} has {}, {least} are the fewest", format_count_with_noun(few, "profile"))
+        }
         _ => format!("the {name} has cost at {} different times, {least} are the fewest", count(side)),
     })
 }

@@ -91,7 +91,7 @@ impl Table {
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
         for (side, (trees, weight)) in (0..2).flat_map(|side| sides[side].iter().map(move |part| (side, part))) {
-            let mut values = paths.number_values(trees);
+            let mut values = paths.add_tree_set(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
             // The stored values of a path are added up first, so that the result does not depend on where they were stored.
@@ -193,7 +193,7 @@ impl Table {
 
     /// Adds a row with a subset of the profiles. `process_ms` is the total running time of their processes.
     pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
-        let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.number_values(trees)));
+        let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {

@@ -32,7 +32,8 @@ impl Checked {
     }
 
     fn describe_releases(&self) -> String {
-        let mut parts = vec![format!("judged {} in the last seven days", format_count_with_noun(self.releases_judged, "release"))];
+        let mut parts =
+            vec![format!("judged {} in the last seven days", format_count_with_noun(self.releases_judged, "release"))];
         if self.releases_not_judged > 0 {
             parts.push(format!("could not judge {}", self.releases_not_judged));
         }
@@ -62,7 +63,10 @@ impl Checked {
         }
         let without_profiles = self.services.saturating_sub(self.services_with_memory);
         if without_profiles > 0 {
-            parts.push(format!("no profiles of memory or goroutines in {}", format_count_with_noun(without_profiles, "service")));
+            parts.push(format!(
+                "no profiles of memory or goroutines in {}",
+                format_count_with_noun(without_profiles, "service")
+            ));
         }
         parts.join("; ")
     }

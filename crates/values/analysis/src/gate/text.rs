@@ -47,7 +47,8 @@ impl GateReport {
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
     pub fn list_facts(&self, quote: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
-        let mut facts = vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
+        let mut facts =
+            vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
         let list = |names: &mut dyn ExactSizeIterator<Item = String>| {
             let more = names.len().saturating_sub(NAMES_MAX);
             let shown = Vec::from_iter(names.take(NAMES_MAX)).join(", ");

@@ -48,7 +48,7 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
             let label = |name: &&str| {
                 Some(if *name == "pod" { push.pod } else { handler }.to_owned()).filter(|it| !it.is_empty())
             };
-            let mut summary = PushSummary::of_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
+            let mut summary = PushSummary::from_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
                 summary.pushes = 0;
                 summary.timed_pushes = 0;

@@ -197,7 +197,8 @@ impl Fleet {
     pub fn environments(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<FleetProcess>>::new();
-        let names = Vec::from_iter(Meaning::list_names(&Meaning::PLACES).filter(|name| differing.contains(name)));
+        let names =
+            Vec::from_iter(Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).filter(|name| differing.contains(name)));
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
@@ -321,7 +322,7 @@ impl Fleet {
 
 /// Names the environment of a process, such as `prod/eu`. The name is empty without such labels.
 pub fn name_environment(labels: &Labels) -> String {
-    Meaning::list_names(&Meaning::PLACES).filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/")
+    Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/")
 }
 
 /// Names a process by the values of some labels.

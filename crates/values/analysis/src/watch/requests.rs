@@ -38,7 +38,7 @@ impl Requests {
             // `k8s.namespace.name`.
             let differs =
                 |place: &Meaning, own| place.find(&series.labels).zip(place.find(own)).is_some_and(|(a, b)| a != b);
-            let agrees = |own| !Meaning::PLACES.iter().any(|place| differs(place, own));
+            let agrees = |own| !Meaning::DEPLOYMENT_SCOPES.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()

@@ -1,6 +1,6 @@
 //! Names the frames of a recording, so that the same code has the same name in every recording.
 
-use flamelake_model::java_name::{self, ALLOCATED};
+use flamelake_model::java_name::{self, ALLOCATED_CLASS_PREFIX};
 
 use crate::jfr::pools::Pools;
 
@@ -40,7 +40,7 @@ pub(crate) fn write_allocated(class: &str, out: &mut String) {
     };
     let mut stable = String::new();
     java_name::write_class(element, &mut stable);
-    out.extend([ALLOCATED, &stable.replace('/', "."), &"[]".repeat(dimensions)]);
+    out.extend([ALLOCATED_CLASS_PREFIX, &stable.replace('/', "."), &"[]".repeat(dimensions)]);
 }
 
 /// The stable name of a native library that is extracted to `/tmp` under a random name at each start. A name without that path is left

@@ -40,7 +40,7 @@ pub struct Bounds {
 impl Bounds {
     /// Returns the bounds for a memory limit in bytes. The bounds for functions do not scale with the limit, because those results take
     /// only a few dozen megabytes.
-    pub fn of_memory(limit: u64) -> Self {
+    pub fn for_memory_limit(limit: u64) -> Self {
         let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
         Self {
             labels: LABELS_MAX.min(fitting),

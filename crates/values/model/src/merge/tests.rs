@@ -268,7 +268,7 @@ fn points(from: i64, count: i64) -> PartialAnswer {
 #[test]
 fn one_source_holds_as_much_as_two() {
     let query = &queries()[4];
-    let bounds = Bounds { points: 24, ..Bounds::of_memory(u64::MAX) };
+    let bounds = Bounds { points: 24, ..Bounds::for_memory_limit(u64::MAX) };
     let outcomes = |count: i64| {
         let layouts = [vec![points(0, 2 * count)], vec![points(0, count), points(count, count)]];
         layouts.map(|parts| merged(query, bounds, parts).map(|answer| format!("{:?}", answer.result)))
@@ -284,27 +284,28 @@ fn one_source_holds_as_much_as_two() {
 
 #[test]
 fn with_little_memory_answers_hold_less() {
-    let large = Bounds::of_memory(u64::MAX);
+    let large = Bounds::for_memory_limit(u64::MAX);
     assert_eq!((large.labels, large.points, large.exemplars, large.dots), (1_000_000, 5_000_000, 1_000_000, 1_000_000));
     assert_eq!((large.function_points, large.function_occurrences), (2_000_000, 100_000));
-    assert_eq!(Bounds::of_memory(4 << 30), Bounds { tree_bytes: 512 << 20, ..large });
+    assert_eq!(Bounds::for_memory_limit(4 << 30), Bounds { tree_bytes: 512 << 20, ..large });
     let small =
         Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, tree_bytes: 32 << 20, ..large };
-    assert_eq!(Bounds::of_memory(256 << 20), small);
+    assert_eq!(Bounds::for_memory_limit(256 << 20), small);
 }
 
 #[test]
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     let queries = queries();
     let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
-    let error = merged(&queries[2], Bounds::of_memory(u64::MAX), [strings]).unwrap_err();
+    let error = merged(&queries[2], Bounds::for_memory_limit(u64::MAX), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
     let profile =
         |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
-    let error = merged(&queries[3], Bounds::of_memory(u64::MAX), [profile(b"a"), profile(b"damaged")]).unwrap_err();
+    let error =
+        merged(&queries[3], Bounds::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")]).unwrap_err();
     assert_eq!(error, StatusError::internal("internal error: a partial result is not a pprof profile: no stacks"));
 }
 

@@ -41,7 +41,7 @@ impl<'a> Position<'a> {
     }
 
     /// Returns a regular expression that matches the encoded names of all positions in a function.
-    pub fn all_in(function: &str) -> Result<FunctionRegex, StatusError> {
+    pub fn regex_for_function(function: &str) -> Result<FunctionRegex, StatusError> {
         FunctionRegex::new(&format!("{}\\x00.*", regex_syntax::escape(function)))
     }
 }

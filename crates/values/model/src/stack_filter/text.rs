@@ -61,7 +61,7 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
 
 impl StackFilter {
     /// Whether `given` is a keyword with which a filter term can begin.
-    pub fn has_word(given: &str) -> bool {
+    pub fn is_keyword(given: &str) -> bool {
         ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(given, word))
     }
 

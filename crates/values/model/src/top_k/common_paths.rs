@@ -42,7 +42,7 @@ impl CommonPaths {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    pub fn number_values(&mut self, trees: &TreeSet) -> Vec<(u32, i64)> {
+    pub fn add_tree_set(&mut self, trees: &TreeSet) -> Vec<(u32, i64)> {
         let numbers = self.paths.merge_numbered(&trees.merged);
         let merged = numbers[1..].iter().zip(trees.merged.iter_ids()).map(|(number, (.., value))| (*number, value));
         let mut values: Vec<_> = merged.filter(|(_, value)| *value != 0).collect();

@@ -199,7 +199,7 @@ impl From<&LocalTopK> for SourceTree {
 
 /// The form in which a tree set is sent to another process.
 #[derive(Clone, Debug)]
-pub enum Pruned {
+pub enum PrunedTreeSet {
     /// A local top-k with the requested nodes.
     Top(LocalTopK),
     /// The complete trees, which the demand accepts in place of a local top-k. Call tries that the querier already has need not be sent.
@@ -211,7 +211,7 @@ pub enum Pruned {
 impl TreeSet {
     /// Reduces the tree set to the nodes that its demand requests. The set must contain only complete trees, as on ingesters and
     /// store-gateways.
-    pub fn prune(self) -> Pruned {
+    pub fn prune(self) -> PrunedTreeSet {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
         debug_assert!(trees[0].iter().all(|tree| tree.bound() == 0));
@@ -219,14 +219,14 @@ impl TreeSet {
         if let Some(whole) = &demand.whole
             && let Some(trees) = whole.choose(&trees[0], merge_bytes(), demand.is_all())
         {
-            return Pruned::Trees(trees, Arc::clone(&whole.known));
+            return PrunedTreeSet::Trees(trees, Arc::clone(&whole.known));
         }
         if let Some(top) = take(&trees, &demand) {
-            return Pruned::Top(top);
+            return PrunedTreeSet::Top(top);
         }
         let mut whole = Tree::new();
         trees.into_iter().flatten().for_each(|tree| tree.merge_into(&mut whole));
-        Pruned::Whole(whole)
+        PrunedTreeSet::Whole(whole)
     }
 }
 

@@ -104,7 +104,7 @@ impl SourceTree {
 
     /// Attaches the cache entry that accounts for the tree's call trie, so that the trie does not count towards the query's memory.
     #[must_use]
-    pub fn kept_by(self, keeper: Arc<dyn Any + Send + Sync>) -> Self {
+    pub fn with_cache_entry(self, keeper: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(keeper), ..self }
     }
 

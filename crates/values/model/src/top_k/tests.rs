@@ -114,16 +114,16 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
                 all.append(tree_set, usize::MAX);
             }
             Link::Remote | Link::Whole(_) => match tree_set.prune() {
-                Pruned::Top(top) => {
+                PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
                     let checked = LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.bound()).unwrap();
                     all.add((&checked).into());
                 }
-                Pruned::Trees(trees, _) => {
+                PrunedTreeSet::Trees(trees, _) => {
                     sent += trees.iter().map(SourceTree::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
-                Pruned::Whole(whole) => all.add_merged(whole),
+                PrunedTreeSet::Whole(whole) => all.add_merged(whole),
             },
             Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged(source)),
         }
@@ -236,7 +236,7 @@ proptest! {
         for (stacks, links) in parts.iter().chain(&parts) {
             let mut trees = ask(stacks, links, &Demand::default()).0;
             let mut found = Tree::new();
-            for (mut node, value) in common.number_values(&trees) {
+            for (mut node, value) in common.add_tree_set(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
                     path.push(common.paths().name_of(node));
@@ -392,7 +392,7 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     assert_eq!(fill(&sparse, 3 * detached_bytes), (vec![3; 3], 0));
     assert_eq!(fill(&sparse, 2 * detached_bytes), (vec![3; 2], 5));
     assert_eq!(fill(&sparse, 0), (Vec::new(), 15));
-    let kept = sparse.clone().kept_by(Arc::new(()));
+    let kept = sparse.clone().with_cache_entry(Arc::new(()));
     assert_eq!(fill(&kept, 3 * kept.value_bytes()), (vec![sparse.len(); 3], 0), "a cache accounts for its trie");
 }
 
@@ -411,7 +411,7 @@ fn a_small_part_of_a_large_trie_is_sent_whole() {
     let bound = |max_nodes: usize| {
         let mut tree_set = TreeSet::new(Demand::first(max_nodes));
         tree_set.add(on_shared_trie(&source, true));
-        let Pruned::Top(top) = tree_set.prune() else { panic!("the values are positive") };
+        let PrunedTreeSet::Top(top) = tree_set.prune() else { panic!("the values are positive") };
         top.bound()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
@@ -424,7 +424,7 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
         let mut tree_set = TreeSet::new(Demand::first(1));
         tree_set.add((&source).into());
-        let Pruned::Top(top) = tree_set.prune() else { panic!("the values are positive") };
+        let PrunedTreeSet::Top(top) = tree_set.prune() else { panic!("the values are positive") };
         (top.nodes().len(), top.bound())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
@@ -450,7 +450,7 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
         let whole = Some(WholeTrees { bytes_max, known: Arc::new(known) });
         let mut tree_set = TreeSet::new(Demand { whole, ..demand });
         (0..3).for_each(|_| tree_set.add(tree.clone()));
-        let Pruned::Trees(trees, _) = tree_set.prune() else { return None };
+        let PrunedTreeSet::Trees(trees, _) = tree_set.prune() else { return None };
         Some(Vec::from_iter(trees.iter().map(SourceTree::len)))
     };
     let unknown = KnownTries::default;

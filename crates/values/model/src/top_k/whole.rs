@@ -43,7 +43,7 @@ pub struct KnownTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
 impl KnownTries {
     /// Creates the set on the querier, which holds the call tries themselves.
-    pub fn of_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
+    pub fn from_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
     }
 

@@ -7,7 +7,7 @@
 //! a large allocation.
 
 use flamelake_model::varint::unzigzag;
-use flamelake_model::{Coded, ErrorCode, ProfileId};
+use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 
 use super::deltas;
 use super::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
@@ -32,7 +32,7 @@ pub enum FrameError {
     Damaged(&'static str),
 }
 
-impl Coded for FrameError {
+impl HasErrorCode for FrameError {
     fn code(&self) -> ErrorCode {
         ErrorCode::DataLoss
     }

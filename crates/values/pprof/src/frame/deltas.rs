@@ -3,9 +3,9 @@
 //! Nearly all deltas take one or two bytes, in no predictable pattern. A branch per delta would often be mispredicted, so they are
 //! processed in batches.
 
-use flamelake_model::varint::{VarintWriter, unzigzag};
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u16x8};
+use flamelake_model::varint::{VarintWriter, unzigzag};
 
 use crate::reader::{Fault, Reader};
 

@@ -1,7 +1,7 @@
 //! Encodes a frame. `codec` describes the layout and decodes it.
 
-use flamelake_model::varint::VarintWriter;
 use fearless_simd::Level;
+use flamelake_model::varint::VarintWriter;
 
 use super::codec::VERSION;
 use super::{Frame, Function, Mapping, ValueType, deltas};

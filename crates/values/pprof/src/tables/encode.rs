@@ -1,6 +1,5 @@
 //! Encodes tables as a pprof message, for callers that need bytes.
 
-
 use flamelake_model::varint::put_varint;
 
 use super::Tables;

@@ -18,7 +18,7 @@ fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> Readings {
 /// Builds a process that uses one core, with profiles of `duration` seconds that begin at the given `seconds`.
 fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, share: Option<f64>) -> ProcessCoverage {
     let mut summaries: Vec<PushSummary> =
-        seconds.map(|at| PushSummary::of_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
+        seconds.map(|at| PushSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
     join_summaries(&mut summaries, 60_000);
     let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =

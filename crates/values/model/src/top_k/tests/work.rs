@@ -58,9 +58,9 @@ fn count_work(fleet: Fleet) -> usize {
             let mut own = TreeSet::new(Demand { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.prune() {
-                Pruned::Top(top) => vec![SourceTree::from(&top)],
-                Pruned::Trees(trees, _) => trees,
-                Pruned::Whole(_) => panic!("{fleet:?} was merged by name"),
+                PrunedTreeSet::Top(top) => vec![SourceTree::from(&top)],
+                PrunedTreeSet::Trees(trees, _) => trees,
+                PrunedTreeSet::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
             sent += received.iter().map(SourceTree::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));

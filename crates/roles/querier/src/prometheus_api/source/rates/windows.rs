@@ -276,8 +276,9 @@ mod tests {
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
     fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessCoverage {
-        let summaries =
-            (start..end).step_by(interval as usize).map(|at| PushSummary::of_push(at * 1000, duration * 1_000_000_000));
+        let summaries = (start..end)
+            .step_by(interval as usize)
+            .map(|at| PushSummary::from_push(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<PushSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
         ProcessCoverage { labels: Labels::default(), summaries, groups: vec![GroupSums { group: Vec::new(), sums }] }
@@ -351,7 +352,7 @@ mod tests {
     #[test]
     fn a_profile_without_a_duration_counts_at_its_own_time() {
         let mut mixed = process(0, 120, 60, 60);
-        mixed.summaries[1] = PushSummary::of_push(60_000, 0);
+        mixed.summaries[1] = PushSummary::from_push(60_000, 0);
         let mixed = [mixed];
         assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
     }
