@@ -14,7 +14,8 @@ const DECLARATION_LINES: usize = 4;
 /// Maximum number of folders to search for the source file of a JVM class.
 const FOLDERS_MAX: usize = 100_000;
 
-/// Returns the lines of the file that `rows` are in, or a sentence that says why they cannot be shown.
+/// Reads the source file of `function` and returns its lines. `rows` are the function's costs per line, which name the file. The error is a
+/// sentence that tells the user why the source cannot be shown.
 pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Result<Vec<String>, String> {
     let class = class_path(function);
     let Some(last) = rows.last().filter(|row| row.place.line > 0 && (!row.place.file.is_empty() || class.is_some()))
@@ -48,7 +49,8 @@ pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Re
 /// Lists the existing files whose relative path is a suffix of `file`, longest suffix first. Searches `folder` and its
 /// parents up to `root`.
 fn find_by_path(root: &Path, folder: &Path, file: &str) -> Vec<PathBuf> {
-    // With `-trimpath`, Go adds a version to the folder of each module of the repository.
+    // Remove version suffixes such as `@v1.2.3` from the path. Go adds them to module folders when it builds with `-trimpath`, but the
+    // checkout does not have them.
     let parts = split_path(file).map(|part| part.split_once("@v").map_or(part, |(folder, _)| folder));
     let parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
     let paths = (0..parts.len()).flat_map(|start| {

@@ -72,7 +72,7 @@ enum Command {
     List(query::TopLevel<list::List>),
     /// Query what is stored: profile types, labels, series, functions and merged profiles.
     Query(query::Query),
-    /// Show the functions that cost more or less for the same work, with a statistical test.
+    /// Show the functions that cost more or less, corrected for the number of requests, with a statistical test.
     Diff(Box<diff::Diff>),
     /// Decide from two folders of profiles whether a build is slower, without a server: flamelake gate old new
     Gate(Box<gate::Gate>),

@@ -11,7 +11,7 @@ pub enum Exit {
     /// An argument is invalid.
     #[error("{0}")]
     Usage(String),
-    /// Nothing was found, or a release was not judged.
+    /// Nothing was found, or the server has not decided whether a release has a regression.
     #[error("{0}")]
     Empty(String),
     /// The check of `--fail-over` failed, or a release has a regression.
@@ -21,7 +21,7 @@ pub enum Exit {
     #[error("{0}")]
     Kept(String),
     /// The signal with this number ended the command.
-    #[error("ended by a signal")]
+    #[error("the command was ended by a signal")]
     Signal(u8),
 }
 

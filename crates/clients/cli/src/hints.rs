@@ -31,8 +31,8 @@ pub(crate) fn show_warnings(client: &Client) {
     client.warnings().iter().for_each(|text| remark(&format!("note: {text}")));
 }
 
-/// Creates a [`QueryClient`]. Prints a warning if the client shortens the range to the look-back limit before splitting
-/// it, because the server then cannot warn.
+/// Creates a [`QueryClient`], and prints a warning if it has shortened the time range. It does that when a range must be split and starts
+/// earlier than the server allows. The server then never sees the original range, so it cannot warn.
 pub(crate) async fn open_queries(
     client: Client,
     selector: String,
@@ -40,7 +40,7 @@ pub(crate) async fn open_queries(
     range: [i64; 2],
 ) -> QueryClient {
     let queries = QueryClient::new(client, selector, wanted_type, range).await;
-    // The range is always cut by one extra minute to allow for clock skew, which is not worth a warning.
+    // The client cuts one extra minute off the start of the range to allow for clock skew. Warn only if clearly more than that was cut.
     if let Some(lookback) = queries.limits().lookback().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS) {
         remark(&format!("flamelake: queries look back at most {lookback}: this is from {}", show_range(queries.range)));
     }
@@ -127,7 +127,7 @@ pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
     (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, show(total.last_ms)))
 }
 
-/// For each side of a comparison that has no profiles in its range, prints when it last had any.
+/// If the baseline or the candidate of a comparison has no profiles in its time range, prints when it last had any.
 pub(crate) async fn show_last_runs(found: &Comparison, base: &QueryClient, candidate: &QueryClient) {
     for (side, queries) in [(&found.baseline, base), (&found.candidate, candidate)] {
         if side.profiles == 0

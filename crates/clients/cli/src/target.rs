@@ -80,7 +80,7 @@ impl Target {
     }
 }
 
-/// Parses only the server flags, including their environment variables.
+/// A parser for only the flags that select the server and the credentials, such as `--url`. It also reads their environment variables.
 #[derive(Debug, Parser)]
 pub(crate) struct ServerFlags {
     #[command(flatten)]

@@ -72,8 +72,8 @@ impl View {
         Ok(report)
     }
 
-    /// Like [`Self::show`] for a report, followed by the server's notes. Profiles without samples do not count as an
-    /// empty result, but as zero cost.
+    /// Prints a report as [`Self::show`] does, followed by the server's notes. If profiles were found but have no samples, the result
+    /// counts as zero cost and not as empty.
     pub(crate) async fn show_report(
         &self,
         queries: &QueryClient,
@@ -88,8 +88,8 @@ impl View {
             None if has_profiles => print_drawn(&table())?,
             None => {}
         }
-        // Mention omitted rows only in JSON and CSV without `--rows`. A table reports them itself, and a user who sets
-        // a limit expects them.
+        // Print the note about omitted rows only for JSON and CSV without `--rows`. A table has its own line for omitted rows, and a user
+        // who sets `--rows` expects rows to be omitted.
         show_notes(report, self.format != Format::Table && request.limit == Some(ROWS_MAX));
         if has_profiles
             && report.total.sum == 0

@@ -16,8 +16,8 @@ use crate::{CallError, Client};
 /// The error message for a server that is too old to support the current comparison request.
 const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
 
-/// Compares two selections on the server of the candidate. Returns the IDs of the stored types with the result, or `None` if neither
-/// selection has profiles.
+/// Compares the profiles that `baseline` selects with those that `candidate` selects. The request goes to the server of `candidate`.
+/// Returns the IDs of the compared profile types and the comparison, or `None` if neither selects any profiles.
 #[boxed]
 pub async fn compare(
     baseline: &QueryClient,
@@ -29,8 +29,8 @@ pub async fn compare(
         types = baseline.stored_types().await?;
     }
     let Some(kind) = list_kinds(&types).pop() else { return Ok(None) };
-    // Send the kind's name instead of a type ID, because the two sides may store the same measurement under different
-    // types.
+    // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same
+    // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
     let stacks = write_filter(&candidate.stacks);
     let before = baseline.pieces()?;
@@ -39,15 +39,16 @@ pub async fn compare(
     Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
 }
 
-/// Formats a stack filter for a comparison. If the filter keeps only the service's own code, the garbage collector is
-/// marked as own code. Otherwise its cost would be hidden, or charged to the functions that it interrupts.
+/// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, a term is added
+/// that keeps the garbage collector too. Otherwise its cost would be hidden, or charged to the functions that it interrupts.
 pub fn write_filter(filter: &StackFilter) -> String {
     let collectors = filter.is_own_only.then(|| write_term("as_own", &RuntimeWork::match_collectors()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()
 }
 
 impl Client {
-    /// Sends one request to `/api/v1/compare`. The baseline and the candidate each have a selector and ascending ranges.
+    /// Sends one request to `/api/v1/compare`. `sides` holds the baseline and then the candidate. Each has a label selector and a list of
+    /// time ranges in ascending order.
     #[boxed]
     pub async fn compare(
         &self,
@@ -81,7 +82,8 @@ impl Client {
     }
 }
 
-/// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
+/// Builds the part of the request that selects the baseline or the candidate. Times are sent as Unix milliseconds; the server infers that
+/// unit from their 13 digits.
 fn side(selector: &str, ranges: &[[i64; 2]]) -> SideRequest {
     let to_moments = |range: &[i64; 2]| range.map(|ms| Moment::Text(ms.to_string()));
     let [from, until] = to_moments(ranges.first().unwrap_or(&[0; 2]));

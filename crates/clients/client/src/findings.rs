@@ -47,7 +47,7 @@ impl Client {
     /// Makes the server analyse the profiles since `from_ms` for findings, and waits until it is done.
     #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
-        // The server recognises milliseconds by their 13 digits.
+        // The server infers the unit of a timestamp from its length, so raise `from_ms` to at least 13 digits.
         let service = service.to_owned();
         let from = from_ms.max(1_000_000_000_000).to_string();
         self.fetch_findings(Method::POST, "findings/refresh", FindingParameters { service, from, ..Default::default() })

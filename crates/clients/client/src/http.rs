@@ -41,13 +41,13 @@ enum Transport {
     InProcess(Router),
 }
 
-/// The first value seen of each response header that marks a result as incomplete.
+/// The warnings about incomplete results that the server has sent in response headers. Only the first warning of each kind is kept.
 #[derive(Debug, Default)]
 struct Warnings {
     range_cut: OnceLock<String>,
     partial: OnceLock<String>,
-    /// Whether to also record the warnings of `/api/v1/readings`. False by default, because reports carry them as
-    /// notes.
+    /// Whether to also record the warning headers of `/api/v1/readings`. False by default, because the response body of that route repeats
+    /// them as notes.
     includes_reports: bool,
 }
 
@@ -73,7 +73,8 @@ impl Client {
         Self { basic: Some((user, password)), ..self }
     }
 
-    /// Returns a client with its own empty record of warnings, which also includes the warnings of reports.
+    /// Returns a client that collects the server's warnings separately from its clones, starting with none. It also collects the warnings
+    /// of `/api/v1/readings`, which are otherwise ignored.
     pub fn with_own_warnings(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
@@ -83,7 +84,8 @@ impl Client {
         &self.base
     }
 
-    /// Describes the damaged or missing data that the first partial response omitted, if there was one.
+    /// Returns the server's description of data that it left out of a response because it was damaged or missing. Only the first such
+    /// warning is kept.
     pub fn missing(&self) -> Option<&str> {
         self.warnings.partial.get().map(String::as_str)
     }
@@ -113,7 +115,7 @@ impl Client {
     /// Like [`Self::call`], with an encoded request and response.
     #[boxed]
     pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
-        // The last header allows label names with dots and dashes in the response.
+        // The `accept` header tells the server that label names in the response may contain dots and dashes.
         let headers = [
             ("content-type", PROTO_TYPE),
             ("connect-protocol-version", "1"),
@@ -184,7 +186,7 @@ impl Client {
             Transport::InProcess(routes) => {
                 let request = Request::builder().method(method).uri(format!("/{path}"));
                 let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-                let request = request.body(axum::body::Body::from(body)).context("the query is too long")?;
+                let request = request.body(axum::body::Body::from(body)).context("the query is too long for a URL: shorten its selector or filter")?;
                 let (parts, body) = routes.clone().oneshot(request).await?.into_parts();
                 let body = axum::body::to_bytes(body, IN_PROCESS_BYTES_MAX).await;
                 Response::from_parts(parts, body.context("the answer is too large: narrow the query")?)

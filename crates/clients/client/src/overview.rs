@@ -55,7 +55,7 @@ impl Client {
     }
 }
 
-/// Returns the `flamelake top` or `flamelake diff` command line that shows the profiles that `to` refers to.
+/// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `to`.
 pub fn write_command(to: &Destination) -> String {
     let mut words = vec!["flamelake", if to.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&to.service, &to.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
@@ -81,8 +81,8 @@ pub fn write_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> Str
     escape(&found.text) + &String::from_iter(steps)
 }
 
-/// Whether a selector filters by trace ID or span ID. Such a query matches profiles even if none of their samples
-/// match.
+/// Whether a selector filters by trace ID or span ID. These filters apply to samples, so such a query can count profiles and still find no
+/// samples.
 pub fn selects_request(selector: &str) -> bool {
     let is_id = |matcher: &Matcher| ["trace_id", "span_id"].contains(&matcher.name());
     Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().any(is_id))

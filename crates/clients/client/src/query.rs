@@ -46,8 +46,8 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The time range in Unix milliseconds, both ends included. A range that has to be split is first clipped to the
-    /// server's look-back limit.
+    /// The time range in Unix milliseconds, both ends included. If the range needs several requests, the part that is older than the server
+    /// allows for queries has been removed.
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
@@ -63,8 +63,8 @@ impl QueryClient {
     /// split the range.
     #[boxed]
     pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
-        // Skip the request for short ranges. If the server's limit is below an hour, the query itself fails with an
-        // explanation.
+        // Fetch the limits only for ranges longer than an hour. If the server's maximum query length is even shorter, the query itself
+        // fails with an explanation.
         let limits =
             if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
         Self {
@@ -83,7 +83,8 @@ impl QueryClient {
         Self { stacks, ..self }
     }
 
-    /// Returns a client for all series and profile types in another range. It reuses the limits and does not cut the range.
+    /// Returns a client that selects all series and profile types in another time range. It reuses the server limits that were already
+    /// fetched, and does not shorten `range` to fit them.
     pub fn for_all_series(&self, range: [i64; 2]) -> Self {
         Self { selector: "{}".to_owned(), wanted_type: None, range, ..self.clone() }
     }
@@ -93,7 +94,7 @@ impl QueryClient {
         &self.client
     }
 
-    /// The limits that apply to the range. They are empty if the range is too short to need them.
+    /// The server's limits on the time range of a query. They are unset for a range of up to an hour, because they were not fetched.
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
@@ -142,8 +143,8 @@ impl QueryClient {
         })
     }
 
-    /// Resolves `wanted_type` to the stored types of one kind of measurement. The default is CPU time, or the only kind that exists. The
-    /// list is empty if the selection has no profiles.
+    /// Returns the IDs of the stored profile types that `wanted_type` refers to. There can be several if they measure the same thing. The
+    /// default is CPU time, or the only measurement that exists. The list is empty if no profiles are selected.
     #[boxed]
     pub async fn stored_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
@@ -176,14 +177,15 @@ impl QueryClient {
         Ok(types.pop())
     }
 
-    /// Returns a basic report request for this client's selector, type, range and stack filter. The server resolves the
-    /// type name.
+    /// Returns a request to `/api/v1/readings` with this client's selector, profile type, time range and stack filter. The profile type is
+    /// sent as the user wrote it, for the server to resolve.
     pub fn request(&self) -> ReadingsRequest {
         let request = ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
         ReadingsRequest { stacks: self.stacks.to_string(), ..request }
     }
 
-    /// Fetches a report. A request that the server rejects as invalid, and a type that the selection lacks, give a [`UsageError`].
+    /// Fetches rates, averages and tables from `/api/v1/readings`. Fails with a [`UsageError`] if the server rejects the request as
+    /// invalid, or if the selected series lack the profile type.
     #[boxed]
     pub async fn report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
         let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
@@ -212,8 +214,8 @@ impl QueryClient {
     async fn joined_report(&self, request: &ReadingsRequest, pieces: Vec<[i64; 2]>) -> anyhow::Result<Report> {
         let mut complete = ReadingsRequest { limit: Some(ROWS_MAX), ..request.clone() };
         if complete.profile_type.is_empty() {
-            // Resolve the default type once. Otherwise the server could choose a different type for each piece of the
-            // range.
+            // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
+            // different type for each.
             let kind = list_kinds(&self.stored_types().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
@@ -228,7 +230,8 @@ impl QueryClient {
             .context("internal error: splitting the time range produced no requests")
     }
 
-    /// The selector for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
+    /// Returns the selector, narrowed to the wanted profile type, for requests that list labels or series. Returns `None` if a type is
+    /// wanted but no profiles are selected.
     async fn typed_selector(&self) -> anyhow::Result<Option<String>> {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
@@ -280,7 +283,8 @@ impl QueryClient {
     #[boxed]
     pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
-        // A single point covers the step that ends at it, including both edges. With this step, that is exactly the range.
+        // Request a single point at the end of the range. A point covers the `step` seconds before it, both ends included, so this point
+        // covers exactly the range.
         let request = SelectSeriesRequest {
             profile_type_id: profile_type.to_owned(),
             label_selector: self.selector.clone(),

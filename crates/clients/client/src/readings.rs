@@ -51,7 +51,7 @@ pub struct ReadingsRequest {
 }
 
 impl ReadingsRequest {
-    /// Creates the request for the total of a selection.
+    /// Creates a request for only the total cost of the selected profiles, without tables or time series.
     pub fn new(profile_type: &str, selector: &str, range: [i64; 2]) -> Self {
         Self { profile_type: profile_type.to_owned(), selector: selector.to_owned(), range, ..Self::default() }
     }
@@ -94,7 +94,7 @@ impl Client {
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         let report: Report = self.read_json(response)?;
-        // Older servers ignore the stack filter, which shows in that they do not echo it in the report.
+        // Older servers silently ignore the stack filter. Newer ones repeat it in the report, so fail if it is missing there.
         if report.stacks != request.stacks {
             return Err(anyhow!("the server runs an earlier release, which cannot filter stacks: upgrade it").into());
         }

@@ -44,7 +44,7 @@ fn matchers(word: &str) -> Result<String, String> {
         return Ok(whole[1..whole.len() - 1].to_owned());
     }
     if word.is_empty() {
-        return Err("an empty word does not select series: write a service, or LABEL=VALUE".to_owned());
+        return Err("an empty argument does not select series: write a service name, or LABEL=VALUE".to_owned());
     }
     if !word.contains(['=', '~']) {
         return Ok(format!("{SERVICE_NAME}={}", quote(word)));
@@ -87,8 +87,8 @@ fn value(text: &str) -> Option<(String, &str)> {
     Some((quote(&value), rest.strip_prefix(',').or(is_separated.then_some(rest))?))
 }
 
-/// Finds the end of an unquoted value. Values can contain commas and spaces, as in `a{1,3}` and `GET /`, so these end one only before
-/// another `LABEL=` or at the end of the text.
+/// Finds the end of an unquoted label value. A value can contain commas and spaces, as in `a{1,3}` and `GET /`. So a comma or space ends
+/// the value only if another `LABEL=` or the end of the text follows.
 fn end_of_value(text: &str) -> usize {
     let is_matcher = |rest: &str| {
         let operator = |after: &str| OPERATORS.into_iter().any(|operator| after.starts_with(operator));

@@ -16,7 +16,7 @@ const PLACES_MAX: usize = 4_096;
 /// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
 const REPORTS_AT_ONCE: usize = 4;
 
-/// Describes the source of the data: where its web UI is, and how time ranges apply to it.
+/// What the MCP tools need to know about the server that they query: how to link to its web UI, and how to treat time ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
     /// Address of the web UI, with a trailing slash.

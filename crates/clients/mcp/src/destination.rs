@@ -7,7 +7,8 @@ use serde_json::{Map, Value, json};
 use crate::quote::escape;
 use crate::times::show;
 
-/// Lists the non-empty tool arguments for a destination. They are not shortened, because the assistant passes them on.
+/// Lists the non-empty arguments of a tool call that selects the profiles described by `to`. The values are not shortened, because the
+/// assistant copies them into its next call.
 fn list_arguments(to: &Destination) -> impl Iterator<Item = (&'static str, String)> {
     let texts = [
         ("service", &to.service),
@@ -24,13 +25,13 @@ fn tool_of(to: &Destination) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
-/// Formats the tool call that shows a destination, as text.
+/// Formats a suggested tool call, which would show the profiles described by `to`, as text.
 pub(crate) fn write_call(to: &Destination) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
-/// Formats the tool call that shows a destination, as structured content.
+/// Formats a suggested tool call, which would show the profiles described by `to`, as JSON for MCP's structured content.
 pub(crate) fn call_json(to: &Destination) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })

@@ -18,7 +18,7 @@ to the same view in the web UI: pass it on to the person.";
 pub(crate) const CONCEPTS_URI: &str = "flamelake://concepts";
 const CONCEPTS: &str = include_str!("concepts.md");
 
-/// The entry for the page of concepts in the list of resources.
+/// Describes the page that explains profiling concepts, for MCP's list of resources.
 pub(crate) fn resource() -> Resource {
     Resource::new(CONCEPTS_URI, "concepts")
         .with_title("Concepts of continuous profiling")

@@ -108,7 +108,8 @@ impl ServerHandler for Handler {
                 result.structured_content = Some(answer.json);
                 result
             }
-            // Report it as a tool result, so that the model can correct its call. Clients hide protocol errors from the model.
+            // Return the tool's error as a tool result, so that the language model can correct its call. MCP clients hide protocol errors
+            // from the model.
             Some(Err(error)) => error_result(&error),
         };
         Ok(result.into())

@@ -10,13 +10,13 @@ use serde_json::{Map, Value, json};
 use crate::error::ToolError;
 use crate::quote::escape;
 
-/// The default budget in bytes. The assistant can choose another one within the bounds below.
+/// The default maximum size of an answer, in bytes. The assistant can choose another size from `BYTES_MIN` to `BYTES_MAX`.
 const BYTES: usize = 8_000;
 const BYTES_MIN: usize = 2_000;
 const BYTES_MAX: usize = 100_000;
 /// Bytes reserved for the notes after the rows.
 const FOOTER_BYTES: usize = 600;
-/// Maximum number of characters of a note from the server, and of the names of missing data.
+/// Maximum number of characters of a note from the server that an answer repeats.
 const NOTE_CHARS_MAX: usize = 300;
 const MISSING_CHARS_MAX: usize = 125;
 

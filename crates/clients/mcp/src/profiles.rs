@@ -1,4 +1,4 @@
-//! The profiles that a tool call selects, and the requests for their readings.
+//! The profiles that a tool call selects, and the requests to `/api/v1/readings` for their rates, averages and tables.
 
 use flamelake_analysis::report::Report;
 use flamelake_analysis::type_name::short_name;
@@ -18,7 +18,7 @@ pub(crate) struct Profiles {
     pub(crate) stored_types: Vec<String>,
     /// The label selector, in braces.
     pub(crate) selector: String,
-    /// The selector split into the service and the other labels, as links need it.
+    /// The service name in the selector. Links to the web UI need it apart from the other label matchers, which are in `labels`.
     pub(crate) service: String,
     pub(crate) labels: String,
     /// Start and end in Unix milliseconds.

@@ -13,13 +13,13 @@ use crate::times::show;
 /// Number of significant digits of a value in structured content. More digits would only use up the size budget.
 const DIGITS: usize = 4;
 
-/// Formats a reading with its meaning: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
+/// Formats a rate, average or sum with an explanation: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
 pub(crate) fn explain(whole: &Reading, unit: &str) -> String {
     let average = if whole.measure == Measure::Average { " on average" } else { "" };
     escape(&format!("{}{average}{}", whole.text, explain_value(whole, unit)))
 }
 
-/// Formats a part of `whole`, such as the cost of a function, with its meaning.
+/// Formats a part of the total `whole`, such as the cost of one function. If the total is an average, appends "on average per process".
 pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
     let average = if whole.measure == Measure::Average { " on average per process" } else { "" };
     format!("{}{average}", escape(&part.text))
@@ -36,8 +36,9 @@ pub(crate) fn reading(value: f64) -> Value {
     json!(if short.abs() >= 1e3 { value.round() } else { short })
 }
 
-/// Adds optional fields to a group's structured row: its measure and unit if they differ from those of `whole`, and the
-/// combined value if the group averages several processes. Other rows omit these fields, so that more rows fit.
+/// Adds optional fields to the JSON row of a group. The measure (rate, average or sum) and the unit are added if they differ from those of
+/// the total, `whole`. If the group is an average of several processes, their number and combined value are added. Omitting these fields
+/// elsewhere lets more rows fit.
 pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
     if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
         row["measure"] = json!(group.measure);
@@ -49,7 +50,8 @@ pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
     }
 }
 
-/// Adds what every answer about a report contains: its units, its measure, the data that it is based on, and the server's notes.
+/// Adds the fields that every answer with costs contains. They state the units, whether values are rates, averages or sums, and which
+/// profiles were read. The server's notes are added too.
 pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
     let whole = &report.total;
     page.fact("unit", json!(escape(&report.unit)));

@@ -42,7 +42,7 @@ impl SelectionArgs {
         selector(&self.service, &self.labels).map(|(selector, _)| selector)
     }
 
-    /// Returns the selection for all profile types, without checking whether it has data.
+    /// Converts the arguments to a selector and a time range that cover all profile types. It does not check whether any profiles match.
     pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let range = range([&self.from, &self.until], context.site.from, context.now_ms)?;
         let (selector, labels) = selector(&self.service, &self.labels)?;
@@ -98,8 +98,8 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
     let (problem, choices) = match resolve_kind(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
             let type_id = match &stored_types[..] {
-                // Send the name instead of the ID, because the server warns about allocation profiles only if it gets
-                // the name.
+                // Send the informal type name, such as `memory`, instead of the type ID. Only then does the server warn that the name led
+                // to allocation profiles.
                 _ if warn_of_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
                 several if name.is_empty() => list_kinds(several).remove(0).name,

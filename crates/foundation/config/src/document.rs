@@ -29,7 +29,7 @@ pub(crate) enum Node {
 #[derive(Debug)]
 pub(crate) struct Document {
     pub(crate) root: Node,
-    /// The blocks that merge keys (`<<`) in the document refer to.
+    /// The YAML blocks that are included elsewhere in the document with the merge key `<<`.
     pub(crate) merged: Vec<Node>,
 }
 
@@ -40,7 +40,7 @@ impl Document {
             SpellingVisitor(&mut root).deserialize(serde_yaml_ng::Deserializer::from_str(text))?;
             let mut merged = Vec::new();
             root.merge(&mut merged).map_err(serde_yaml_ng::Error::custom)?;
-            // As in other tools, top-level `x-…` keys exist only to hold anchors.
+            // Ignore top-level keys that start with `x-`. By convention, they only hold YAML anchors for use elsewhere in the file.
             if let Node::Map(entries) = &mut root {
                 entries.retain(|(key, _)| !key.starts_with("x-"));
             }

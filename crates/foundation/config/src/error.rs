@@ -16,7 +16,7 @@ pub enum ConfigError {
     BadValue {
         /// The configuration key that has the invalid value.
         key: String,
-        /// The quoted value, or the word `wrong` if the value is a secret or came from a variable.
+        /// The invalid value in quotes. If it is a secret or came from an environment variable, the word `wrong` is shown in its place.
         given: String,
         /// The file or flag that set it.
         origin: String,

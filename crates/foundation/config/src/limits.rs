@@ -25,8 +25,9 @@ crate::section! {
         /// Maximum rate of uncompressed profile data, in MiB per second. Above it, pushes fail with `resource_exhausted`. 0 = no limit,
         /// which is the default without `auth.multitenancy-enabled`.
         "distributor.ingestion-rate-limit-mb" => pub ingestion_rate_mb: f64 = 4.0,
-        /// Amount of uncompressed profile data that a tenant may send at once, in MiB. A larger request is accepted after a pause in which
-        /// nothing else was sent, and then counts against the rate. Has no effect if `distributor.ingestion-rate-limit-mb` is 0.
+        /// Amount of uncompressed profile data that a tenant may send at once, in MiB. A larger request is accepted only after a pause in
+        /// which the tenant sent nothing else, and then counts against the rate limit. Has no effect if
+        /// `distributor.ingestion-rate-limit-mb` is 0.
         "distributor.ingestion-burst-size-mb" => pub ingestion_burst_size_mb: f64 = 2.0,
         /// Maximum size of a request body, uncompressed, in MiB. 0 = no limit.
         "distributor.ingestion-body-limit-mb" => pub ingestion_body_limit_mb: f64 = 256.0,
@@ -54,7 +55,8 @@ crate::section! {
         /// Maximum length of a function or file name in bytes. Longer names lose their beginning. 0 = no limit.
         "validation.max-profile-symbol-value-length" => pub max_profile_symbol_value_length: usize = 65_535,
         /// Maximum number of active series per tenant. A series is active if it was pushed within the last ten minutes. Profiles that would
-        /// add more series are refused. Near the limit, sample labels of threads and details, such as `thread.id`, are left out. 0 = no limit.
+        /// add more series are refused. Near the limit, sample labels that name threads or similar details, such as `thread.id`, are
+        /// dropped to reduce the number of series. 0 = no limit.
         "ingester.max-global-series-per-tenant" => pub max_global_series_per_tenant: usize = 2_000_000,
         /// Maximum number of active services per tenant. A service is active if it was pushed within the last ten minutes. Profiles of
         /// further services are refused. 0 = no limit.
@@ -65,8 +67,8 @@ crate::section! {
         /// If true, samples of Java Flight Recorder get the label `thread_name`, without the numbers in a thread's name. Each pool
         /// of threads is then a series. The label is left out near `ingester.max-global-series-per-tenant`.
         "distributor.java-thread-names" => pub java_thread_names: bool = false,
-        /// If true, the recordings that agents for Java push get the class of each allocation as its last stack frame. Files that you push
-        /// or upload always get it.
+        /// If true, the class of each allocated object is added as the last stack frame in the recordings that Java agents push. It is
+        /// always added in files that you push or upload yourself.
         "distributor.java-allocation-classes" => pub java_allocation_classes: bool = false,
         /// Prometheus relabelling rules for the labels of each series. A series that a rule drops is counted, but is not an error for the
         /// client.
@@ -78,10 +80,11 @@ crate::section! {
         /// Prometheus relabelling rules that decide which sample types are stored. Only `keep` and `drop` are allowed. The rules see the
         /// labels of the series, `__type__` and `__unit__`.
         "distributor.sample-type-relabeling-rules" => pub sample_type_relabeling_rules: RelabelRules = RelabelRules::default(),
-        /// Named selectors by which received bytes are counted. `${labels.NAME}` in a name is replaced by the value of that label.
+        /// Groups of series for which received bytes are counted separately. Each group has a name and a label selector. `${labels.NAME}`
+        /// in a name is replaced by the value of that label.
         "distributor.usage-groups" => pub distributor_usage_groups: UsageGroups = UsageGroups::default(),
-        /// Share of the profiles of each usage group that is stored. Other profiles are dropped and counted, or stored as totals without
-        /// stacks.
+        /// Share of profiles to store, for each group in `distributor.usage-groups`. The other profiles are dropped and counted, or stored
+        /// as totals without stacks.
         "distributor.sampling" => pub distributor_sampling: Sampling = Sampling::default(),
         /// If true, label names may contain any UTF-8 text. If false, `.` becomes `_`, and names with characters other than letters, digits
         /// and `_` are refused.
@@ -95,8 +98,8 @@ crate::section! {
         "querier.max-query-lookback" => pub max_query_lookback: Duration = Duration::ZERO,
         /// Maximum time range of a query. Longer ranges are refused. 0 = as long as the look-back and `retention-period` allow.
         "querier.max-query-length" => pub max_query_length: Duration = Duration::ZERO,
-        /// Maximum number of stored samples that the selected services have in the range of a query. A query that reads only totals counts
-        /// profiles instead. Larger queries are refused before anything is read. 0 = no limit.
+        /// Maximum size of a query, measured as the number of stored samples that the selected services have in its time range. For a query
+        /// that reads only totals, profiles are counted instead. Larger queries are refused before anything is read. 0 = no limit.
         "querier.max-query-samples" => pub max_query_samples: u64 = 100_000_000_000,
         /// Maximum number of queries of a tenant that one querier runs at the same time. Further queries wait. 0 = only
         /// `querier.max-concurrent` applies.
@@ -108,7 +111,7 @@ crate::section! {
         "querier.max-flamegraph-nodes-default" => pub max_flamegraph_nodes_default: i64 = 8192,
         /// Maximum number of nodes that a request for a flame graph may set. 0 = no limit.
         "querier.max-flamegraph-nodes-max" => pub max_flamegraph_nodes_max: i64 = 1_048_576,
-        /// If true, the two limits on nodes also apply to merged pprof profiles.
+        /// If true, `querier.max-flamegraph-nodes-default` and `querier.max-flamegraph-nodes-max` also apply to merged pprof profiles.
         "querier.max-flamegraph-nodes-on-select-merge-profile"
             => pub max_flamegraph_nodes_on_select_merge_profile: bool = false,
         /// Assumed price of one core for one hour, from which costs per year are calculated. 0 = CPU time has no price.
@@ -127,11 +130,14 @@ crate::section! {
         "findings.enabled" => pub findings_enabled: bool = true,
         /// Names of the services that are not watched. A name that ends with `*` stands for all names that begin with the rest.
         "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
-        /// Replaces `findings.webhook-url` for the tenant. It gets alerts if it ends with `/api/v2/alerts`, and otherwise messages for Slack.
+        /// URL that is notified of the tenant's findings, in place of `findings.webhook-url`. A URL that ends with `/api/v2/alerts` gets
+        /// Alertmanager alerts, and any other URL gets messages for Slack.
         "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),
-        /// PromQL for the requests per second of the service `$service`. With it, the watch also sees all code becoming slower alike.
+        /// PromQL query that returns the requests per second of the service `$service`. Without it, a slowdown of all code by the same
+        /// factor looks like more traffic, and is not reported as a regression.
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
-        /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
+        /// Labels that hold the version of a service. A new value of such a label counts as a release. For each service, the first label
+        /// that its profiles have is used.
         "findings.version-labels" => pub findings_version_labels: Vec<String> = list_labels(&[Meaning::Version]),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
@@ -140,10 +146,12 @@ crate::section! {
         "retention-includes-uploads" => pub retention_includes_uploads: bool = false,
         /// Maximum size of a tenant's blocks. Above it, pushes fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
         "distributor.max-stored-bytes" => pub max_stored_bytes: ByteSize = ByteSize(0),
-        /// How long hourly sums per service are kept. If it is longer than `retention-period`, older profiles are replaced by such sums
-        /// instead of being deleted. 0 = no sums are made, and existing ones follow `retention-period`. A shorter value is refused.
+        /// How long profiles are kept in reduced form, as one summed profile per service and hour. If it is longer than `retention-period`,
+        /// older profiles are replaced by such hourly sums instead of being deleted. 0 = no sums are made, and existing ones follow
+        /// `retention-period`. Any other value shorter than `retention-period` is refused.
         "hourly-retention-period" => pub hourly_retention_period: Duration = Duration::ZERO,
-        /// Labels that hourly sums keep besides the service. All other labels are lost for good when the sums are made.
+        /// Labels that are kept, besides the service, when old profiles are summed per hour (see `hourly-retention-period`). All other
+        /// labels are then lost for good.
         "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[Meaning::Version, Meaning::Environment, Meaning::Container]),
     }
 }
@@ -153,7 +161,8 @@ fn list_labels(meanings: &[Meaning]) -> Vec<String> {
 }
 
 impl Limits {
-    /// The age at which profiles are replaced by hourly sums. `None` if the tenant does not use hourly sums.
+    /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
+    /// hourly sums.
     pub fn hourly_after(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
@@ -181,7 +190,7 @@ impl Limits {
     }
 }
 
-/// Provides the roles with the limits of each tenant.
+/// Provides the limits of each tenant to the components of the server, such as the distributor and the querier.
 pub trait LimitsSource: Debug + Send + Sync {
     /// The current limits of a tenant.
     fn for_tenant(&self, tenant: &TenantId) -> Arc<Limits>;
@@ -189,11 +198,13 @@ pub trait LimitsSource: Debug + Send + Sync {
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// The table of each tenant name's current life. A tenant that is removed and created again under the same name starts a new life.
+    /// Returns the current life (incarnation) of each tenant name. A tenant that is removed and created again under the same name starts a
+    /// new life.
     fn lives(&self) -> flamelake_model::TenantLives {
         flamelake_model::TenantLives::default()
     }
-    /// Whether a retention period of this tenant was set through the admin API. Older releases without that API would ignore it.
+    /// Whether a retention period of this tenant was set through the admin API. A process that runs a release from before that API would
+    /// ignore such a retention period.
     fn has_stored_retention(&self, _tenant: &TenantId) -> bool {
         false
     }

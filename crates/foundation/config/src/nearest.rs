@@ -7,11 +7,13 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     (best.0 > 0.75).then_some(best.1)
 }
 
-/// Scores the whole keys or their last segments, whichever is higher. Users get the group prefix wrong more often than the name.
+/// Scores how similar two dotted keys are, from 0 to 1. Similar last segments give a high score even if the prefixes differ, because users
+/// get the prefix wrong more often than the name.
 fn similarity(word: &str, candidate: &str) -> f64 {
     let last = |text: &str| text.rsplit('.').next().map(str::to_owned).unwrap_or_default();
     let whole = strsim::jaro(word, candidate);
     let part = strsim::normalized_damerau_levenshtein(&last(word), &last(candidate));
-    // The penalty keeps an exact last segment in another group from beating a near miss in the right group.
+    // Subtract a small penalty from the score that favours the last segment. Otherwise the exact name under a wrong prefix would beat a
+    // small typo under the right prefix.
     whole.max(0.3 * whole + 0.7 * part - 0.02)
 }

@@ -133,7 +133,8 @@ pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
 
 fn to_yaml(text: &str, spec: &KeySpec) -> Value {
     match spec.kind {
-        // Write a block rather than a string, so that a `${…}` inside it is not expanded when the output is loaded.
+        // Write a structured value as a YAML block and not as a string. In a string, `${…}` would be expanded as an environment variable
+        // when the output is loaded again.
         _ if spec.structured && !text.is_empty() => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
         "bool" | "number" | "decimal" => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
         "list" if !text.contains("${") => {
@@ -151,7 +152,8 @@ fn insert(map: &mut Mapping, key: &str, value: Value) {
     let child = map.entry(Value::from(head)).or_insert_with(|| Value::Mapping(Mapping::new()));
     match child {
         Value::Mapping(child) => insert(child, rest, value),
-        // The prefix is itself a key with a value. Write the dotted key, which is equivalent.
+        // The prefix already has a plain value, so nothing can be nested below it. Write the key in its dotted form, such as `a.b`, which
+        // is equivalent.
         _ => {
             map.insert(Value::from(key), value);
         }

@@ -4,7 +4,8 @@ use crate::{ConfigError, KeySpec, Values};
 
 /// A group of configuration keys. The `section!` macro implements it.
 pub trait Section: Sized {
-    /// A YAML block in which each field's name is an alias of its key.
+    /// The name of a YAML block under which the keys can also be set by their field names. For example, `limits` makes
+    /// `limits.retention_period` an alias of `retention-period`.
     const BLOCK: Option<&'static str> = None;
 
     /// The keys in the order of their declaration.
@@ -26,7 +27,7 @@ pub fn join_doc(lines: &[&str]) -> String {
     lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// The aliases of a key: the explicit ones, and its field's name within the section's block.
+/// Returns the alternative names of a configuration key: those in `written`, and `block.field` if the section has a YAML block.
 #[doc(hidden)]
 pub fn aliases(block: Option<&str>, field: &str, written: &[&str]) -> Vec<String> {
     let in_block = block.map(|block| crate::normalise_key(&format!("{block}.{field}")));

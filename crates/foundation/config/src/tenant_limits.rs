@@ -210,7 +210,8 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
     };
     let overrides = top.iter().find(|(key, _)| key == "overrides").map_or(&Node::Nothing, |(_, node)| node);
     let entries = if let Node::Map(entries) = overrides { &entries[..] } else { &[] };
-    // Users define tiers under other top-level keys, to hold YAML anchors. Such a key is not a typo if a tenant uses one of its blocks.
+    // Users define shared sets of limits ("tiers") as YAML anchors under top-level keys other than `overrides`. Such a key is not reported
+    // as a typo if a tenant uses one of its sets.
     let is_used = |node: &Node| merged.contains(node) || entries.iter().any(|(_, limits)| limits == node);
     let holds_tiers = |node: &Node| match node {
         Node::Map(tiers) => is_used(node) || tiers.iter().any(|(_, tier)| is_used(tier)),
@@ -246,15 +247,15 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits
     values.add_parsed(value, origin, &Environment::Process)?;
     let given: Vec<_> = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
-    // Compare the two retention periods only if this tenant sets the hourly one. Its own `retention_period` may exceed the default
-    // `hourly_retention_period`.
+    // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. A tenant may set a `retention_period`
+    // that is longer than the default `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
         limits.check_retentions(origin)?;
     }
     Ok((Arc::new(limits), given))
 }
 
-/// Makes the bare field name an alias, because overrides have no `limits.` prefix.
+/// Lets a limit be set by its bare field name, such as `retention_period`. A tenant's overrides are written without the `limits.` prefix.
 fn by_field(spec: KeySpec) -> KeySpec {
     KeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
 }

@@ -24,7 +24,7 @@ struct Setting {
     origin: String,
     /// The text before its variables were expanded, if it had any.
     template: Option<String>,
-    /// The number that YAML parses the text as, if that is spelled differently.
+    /// How YAML would spell the text as a number, if that differs. For example, this is `1.1` for the text `1.10`.
     as_number: Option<String>,
     /// If true, `text` is the path of a file that holds the value.
     in_file: bool,
@@ -151,7 +151,8 @@ impl Values {
         self.given.contains_key(key)
     }
 
-    /// The value as written and as YAML parses it, if it is a number whose spellings differ: `1.10` and `1.1`.
+    /// Returns the value of `key` as written and as a YAML number, such as `1.10` and `1.1`. Returns `None` unless the value looks like a
+    /// number and the two forms differ.
     pub fn spellings(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))

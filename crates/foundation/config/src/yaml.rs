@@ -15,7 +15,7 @@ pub(crate) struct Entry {
     pub(crate) text: String,
     /// The value as written, if it has variables.
     pub(crate) template: Option<String>,
-    /// For a key that takes text: the number that YAML parses it as, if that is spelled differently.
+    /// How YAML would spell the value as a number, if that differs: `1.1` for `1.10`. Set only for keys whose type is text.
     pub(crate) as_number: Option<String>,
 }
 
@@ -67,7 +67,8 @@ impl Reader<'_> {
         }
         let takes_text = spec.is_none_or(|spec| matches!(spec.kind, "text" | "list" | "secret"));
         let (written, as_number) = match node {
-            // An empty value usually comes from a template with an unset variable, and the default is rarely what was intended.
+            // Reject an empty value instead of using the default. It usually comes from a template with an unset variable, and the user
+            // rarely wanted the default.
             Node::Nothing if !takes_text && spec.is_some_and(|spec| !spec.structured) => {
                 return Err(self.shape(&path, node, "a value; leave the key out to get its default"));
             }

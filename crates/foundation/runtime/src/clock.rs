@@ -23,7 +23,8 @@ pub trait Clock: Send + Sync + fmt::Debug {
 /// A reference-counted clock.
 pub type SharedClock = Arc<dyn Clock>;
 
-/// A point in time on both clocks. The monotonic clock may stand still while the machine is suspended, and the wall clock may jump.
+/// A point in time, read from both the monotonic clock and the wall clock. Neither is enough alone: the first may stand still while the
+/// machine is suspended, and the second may jump.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
     /// The reading of [`Clock::monotonic`].

@@ -23,16 +23,16 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// The per-key turn counts are halved each time this many turns have been taken. Only about the last second of history then matters, so a
-/// new key cannot monopolise the turns for longer than that.
+/// The number of permits that each key (tenant) has taken is halved whenever this many permits have been taken in total. Only about the
+/// last second of history then matters, so a new key cannot monopolise the permits for longer than that.
 const DECAY_EVERY: u64 = 256;
 
-/// Identifies the party to which turns are counted, such as a tenant.
+/// Identifies one of the parties, such as tenants, between which the semaphore's permits are shared fairly.
 pub trait Key: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
 
 impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> Key for K {}
 
-/// A fixed number of turns, shared fairly between keys. Clones share the same turns.
+/// A semaphore whose permits, called turns, are shared fairly between keys such as tenants. Clones share the same permits.
 pub struct FairTurns<K: Key> {
     inner: Arc<Mutex<Inner<K>>>,
 }
@@ -56,16 +56,16 @@ struct Inner<K: Key> {
     waiting: HashMap<K, VecDeque<oneshot::Sender<Turn<K>>>>,
     /// The keys of `waiting`, in the order in which ties are broken.
     rotation: VecDeque<K>,
-    /// The recent turns of each key. A missing entry means zero.
+    /// How many permits each key (tenant) has taken recently. A missing entry means zero.
     taken: HashMap<K, u64>,
-    /// The total number of turns taken.
+    /// The number of permits that all keys together have taken.
     all_taken: u64,
 }
 
 /// A permit. Dropping it passes it to the next waiter.
 #[derive(Debug)]
 pub struct Turn<K: Key> {
-    /// `None` if the turn has already been released.
+    /// The semaphore to which this permit returns. `None` if it has already been released.
     owner: Option<FairTurns<K>>,
 }
 
@@ -78,7 +78,7 @@ impl<K: Key> Drop for Turn<K> {
 }
 
 impl<K: Key> FairTurns<K> {
-    /// Allows `turns` concurrent turns, but at least one.
+    /// Creates a semaphore with `turns` permits, but at least one.
     pub fn new(turns: usize) -> Self {
         let inner = Inner {
             free: turns.max(1),
@@ -90,24 +90,25 @@ impl<K: Key> FairTurns<K> {
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// Allows one turn per CPU core.
+    /// Creates a semaphore with one permit per CPU core.
     pub fn one_per_core() -> Self {
         Self::new(crate::cores())
     }
 
-    /// Takes a turn if one is free, which implies that the queue is empty.
+    /// Takes a permit without waiting, if one is free. This cannot overtake a waiter, because permits are free only while the queue is
+    /// empty.
     pub fn try_acquire(&self) -> Option<Turn<K>> {
         let mut inner = self.inner.lock();
         inner.free = inner.free.checked_sub(1)?;
         Some(Turn { owner: Some(self.clone()) })
     }
 
-    /// Waits for a turn. Dropping the future leaves the queue.
+    /// Waits for a permit, which is counted towards `key`. Dropping the future gives up its place in the queue.
     pub async fn acquire(&self, key: &K) -> Turn<K> {
         loop {
             let turn = {
                 let mut inner = self.inner.lock();
-                // This cannot overtake a waiter, because there are never free turns and waiters at the same time.
+                // Taking a free permit cannot overtake a waiter, because permits are free only while the queue is empty.
                 if let Some(free) = inner.free.checked_sub(1) {
                     inner.free = free;
                     inner.count(key);
@@ -115,21 +116,22 @@ impl<K: Key> FairTurns<K> {
                 }
                 inner.enqueue(key)
             };
-            // The receive fails only if the sender was dropped without granting a turn. In that case, queue again.
+            // The receive fails only if the sender was dropped without granting a permit. In that case, queue again.
             if let Ok(turn) = turn.await {
                 return turn;
             }
         }
     }
 
-    /// Wraps `future` so that it is polled only while it holds a turn for `key`.
+    /// Wraps `future` so that it is polled only while it holds a permit. The permits are counted towards `key`.
     pub fn share<F: Future>(&self, key: K, future: F) -> Shared<K, F> {
         let turns = self.clone();
         let flag = Arc::new(WakeFlag::default());
         Shared { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
-    /// Whether `key` should pass its turn on because a waiting key has had no more turns. If not, counts another turn for `key`.
+    /// Whether `key` should give up its permit. It should if a waiting key has recently taken fewer or equally many permits. Otherwise,
+    /// keeping the permit is counted as taking another one.
     fn should_yield(&self, key: &K) -> bool {
         let mut inner = self.inner.lock();
         let own = inner.taken_by(key);
@@ -147,7 +149,7 @@ impl<K: Key> FairTurns<K> {
                 turn.owner = None;
                 return;
             };
-            // If the waiter has left the queue, the send fails and returns the turn.
+            // If the waiter has left the queue, the send fails and returns the permit, which is then offered to the next waiter.
             match next.send(turn) {
                 Ok(()) => return,
                 Err(back) => turn = back,
@@ -191,9 +193,9 @@ impl<K: Key> Inner<K> {
         }
     }
 
-    /// Removes and returns the next waiter. If the queue is empty, the turn becomes free.
+    /// Removes and returns the waiter that gets a released permit. If the queue is empty, the permit is counted as free.
     fn next(&mut self) -> Option<oneshot::Sender<Turn<K>>> {
-        // Among keys with equally few turns, `min_by_key` picks the one that has waited longest.
+        // Choose the key that has recently taken the fewest permits. In a tie, `min_by_key` picks the key that has waited longest.
         while let Some(at) = (0..self.rotation.len()).min_by_key(|at| self.taken_by(&self.rotation[*at])) {
             let Some(key) = self.rotation.remove(at) else { break };
             let Some(mut queue) = self.waiting.remove(&key) else { continue };
@@ -251,7 +253,7 @@ impl<K: Key, F> std::fmt::Debug for Shared<K, F> {
 
 impl<K: Key, F> Shared<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<Turn<K>> {
-        // After passing the turn on, this task queues behind the other tasks of its key.
+        // Give up the permit if another key (tenant) is due. This task then queues behind the other tasks of its own key.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }
@@ -278,7 +280,8 @@ impl<K: Key, F: Future> Future for Shared<K, F> {
         self.flag.waker.lock().clone_from(&Some(context.waker().clone()));
         let waker = Waker::from(Arc::clone(&self.flag));
         let polled = self.future.as_mut().poll(&mut Context::from_waker(&waker));
-        // Keep the turn only if the future yielded. Release it if the future has finished or is waiting for something else.
+        // Keep the permit only if the future woke itself, and so can continue at once. Release it if the future has finished or is waiting
+        // for something else.
         self.turn = (polled.is_pending() && self.flag.woken.load(Ordering::Acquire)).then_some(turn);
         polled
     }

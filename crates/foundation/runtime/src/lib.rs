@@ -1,5 +1,5 @@
-//! Process infrastructure for the roles: time, memory budgets, task supervision, ordered shutdown, readiness and signals. Nothing in this
-//! crate is specific to profiles.
+//! Infrastructure that all server components share: time, memory budgets, task supervision, ordered shutdown, readiness and signals.
+//! Nothing in this crate is specific to profiles.
 
 pub mod clock;
 pub mod memory;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use crate::system::{available_bytes, resident_bytes};
 
-/// The process is measured again after this many bytes have been requested.
+/// The memory use of the process is measured again after callers have announced allocations of this many bytes.
 const MEASURE_EVERY_BYTES: u64 = 1 << 20;
 
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
@@ -30,7 +30,7 @@ pub struct MemoryPressure(Option<Arc<Monitor>>);
 struct Monitor {
     max: u64,
     resident: Box<dyn Fn() -> Option<u64> + Send + Sync>,
-    /// The bytes requested since the last measurement.
+    /// The total size of the allocations that callers have announced since memory use was last measured.
     requested: AtomicU64,
     is_high: AtomicBool,
 }

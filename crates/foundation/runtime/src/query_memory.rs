@@ -1,11 +1,11 @@
-//! A single memory budget for all queries of a process, across all roles (docs/operations/memory.md#queries).
+//! A single memory budget for all queries of a process, in all its components (docs/operations/memory.md#queries).
 //!
-//! Code that builds something large holds a [`Charge`] of that size. If a charge does not fit, the largest query is cancelled. It restarts
-//! later in frugal mode, without other large queries. A query never waits while it holds memory that another is waiting for, so there is no
-//! deadlock.
+//! Code that builds something large first reserves its size with a [`Charge`]. If a reservation does not fit, the largest query is
+//! cancelled. That query restarts later, without other large queries, and then saves memory at the cost of time. A query never waits while
+//! it holds memory that another is waiting for, so there is no deadlock.
 //!
-//! A refusal drops the query's future instead of returning an error through it. The code in between therefore cannot mistake it for a
-//! failed block or member.
+//! Cancelling drops the query's future instead of returning an error through it. The query's code therefore cannot mistake a lack of memory
+//! for a damaged block or a failed server process.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,9 +18,10 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::SharedClock;
 use crate::memory::MemoryPressure;
 
-/// Charges change in steps of this size, so that small queries take no lock.
+/// Memory reservations are rounded down to a multiple of this size. Small queries therefore reserve nothing and take no lock.
 const STEP_BYTES: u64 = 1 << 20;
-/// A query that uses at most `1 / SMALL_SHARE` of the budget is small. It runs even if other parts of the process use all memory.
+/// A query counts as small if it uses at most `1 / SMALL_SHARE` of the memory budget. Small queries always get their memory, even if other
+/// parts of the process have used it all.
 const SMALL_SHARE: u64 = 64;
 /// Before a query restarts, it waits until the others use at most `1 / QUIET_SHARE` of the budget.
 const QUIET_SHARE: u64 = 8;
@@ -51,7 +52,8 @@ pub struct QueryTooLarge {
 #[derive(Debug)]
 pub struct QueryBudget {
     bytes_max: u64,
-    /// The actual usage of the process is checked too, because charges are estimates and other components also need memory.
+    /// Measures the actual memory use of the process. It is checked too, because the reservations of queries are estimates and other
+    /// components also need memory.
     pressure: MemoryPressure,
     clock: SharedClock,
     accounts: Mutex<Accounts>,
@@ -65,7 +67,7 @@ pub struct QueryBudget {
 #[derive(Debug, Default)]
 struct Accounts {
     bytes: u64,
-    /// The bytes held by each attempt. Attempts that hold nothing have no entry.
+    /// The bytes that each running attempt of a query has reserved, by attempt ID. Attempts without a reservation have no entry.
     by_id: BTreeMap<u64, (u64, Arc<Attempt>)>,
 }
 
@@ -100,7 +102,8 @@ pub async fn within_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Outp
 }
 
 impl QueryBudget {
-    /// Creates a budget of `bytes_max` for all queries together. Queries must also keep the process below the limit of `pressure`.
+    /// Creates a memory budget of `bytes_max` for all queries together. A large query is also denied memory that would take the whole
+    /// process above the limit of `pressure`.
     pub fn new(bytes_max: u64, pressure: MemoryPressure, clock: SharedClock) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
@@ -129,8 +132,8 @@ impl QueryBudget {
         (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
     }
 
-    /// Runs a query within this budget. A nested query, such as the querier's in-process call to another role, is charged to the outer
-    /// query.
+    /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
+    /// calls an ingester in the same process.
     pub async fn run<F: Future>(self: &Arc<Self>, attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
         if QueryMemory::current().0.is_some() {
             return Ok(attempt().await);
@@ -145,7 +148,8 @@ impl QueryBudget {
             if let Some(output) = self.attempt(true, &attempt).await {
                 return Ok(output);
             }
-            // If no other large query was running, another attempt would fail in the same way.
+            // The attempt ran out of memory. If no other large query was running, give up, because another attempt would fail in the same
+            // way.
             if self.until_quiet().await {
                 break;
             }
@@ -180,7 +184,7 @@ impl QueryBudget {
         was_quiet
     }
 
-    /// Completes when the bytes are granted. Never completes if the attempt is cancelled instead.
+    /// Waits until `bytes` more are reserved for this attempt of a query. Never completes if the attempt is cancelled instead.
     async fn take(&self, attempt: &Arc<Attempt>, bytes: u64) {
         let until = self.clock.monotonic() + WAIT_MAX;
         while !self.try_take(attempt, bytes, self.clock.monotonic() < until) {
@@ -195,7 +199,7 @@ impl QueryBudget {
     fn try_take(&self, attempt: &Arc<Attempt>, bytes: u64, can_wait: bool) -> bool {
         let held = |accounts: &Accounts| accounts.by_id.get(&attempt.id).map_or(0, |(held, _)| *held);
         let is_small = held(&self.accounts.lock()).saturating_add(bytes) <= self.bytes_max / SMALL_SHARE;
-        // Measuring the process is slow, so it happens only if needed, and without the lock.
+        // Measuring the memory use of the process is slow. So skip it for small queries, and do it without holding the lock.
         let room = if is_small { u64::MAX } else { self.pressure.headroom_bytes().unwrap_or(u64::MAX) };
         let mut accounts = self.accounts.lock();
         let wanted = held(&accounts).saturating_add(bytes);
@@ -235,8 +239,8 @@ impl QueryBudget {
 }
 
 impl QueryMemory {
-    /// The account of the query that the current task works for. Outside a query, it is unlimited. Spawned tasks do not inherit it; pass it
-    /// on with [`scope`](Self::scope).
+    /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
+    /// do not inherit it; pass it on with [`scope`](Self::scope).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
@@ -253,7 +257,7 @@ impl QueryMemory {
 }
 
 impl Charge {
-    /// An empty charge against the current query.
+    /// Creates a memory reservation of 0 bytes for the query that the current task is running.
     pub fn empty() -> Self {
         Self { memory: QueryMemory::current(), bytes: 0 }
     }
@@ -265,7 +269,8 @@ impl Charge {
         charge
     }
 
-    /// Changes the size of the charge. If the new size does not fit, this either waits or the query's future is dropped.
+    /// Changes the size of this memory reservation. If the new size does not fit into the budget, this waits for memory, or the query is
+    /// cancelled by dropping its future.
     pub async fn set(&mut self, bytes: usize) {
         let Some((budget, attempt)) = &self.memory.0 else { return };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;

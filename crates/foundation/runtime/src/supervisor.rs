@@ -20,7 +20,7 @@ use crate::clock::SharedClock;
 use crate::tasks::{panic_if_injected, panic_text};
 use crate::{SupervisorError, format_error_chain};
 
-/// The maximum time that each stage gets to stop after a task has failed.
+/// The shutdown timeout after a task has failed. It applies to each stage, which is a group of tasks and stop hooks that stop concurrently.
 const STOP_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 type Stop = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -37,25 +37,27 @@ struct Part {
     work: Work,
 }
 
-/// Holds all parts of a process, in the order in which they were started.
+/// Holds the long-running tasks and the stop hooks of a process, in the order in which they were started.
 pub struct Supervisor {
     clock: SharedClock,
     parts: Vec<Part>,
-    /// The stage for parts that are added next. With `None`, each part is a stage of its own.
+    /// The shutdown stage for the tasks and stop hooks that are added next. Those in one stage stop concurrently. With `None`, each gets a
+    /// stage of its own.
     stage: Option<usize>,
     ended: mpsc::Receiver<SupervisorError>,
     report: mpsc::Sender<SupervisorError>,
 }
 
 impl Supervisor {
-    /// Creates a supervisor with no parts. The clock times their shutdown.
+    /// Creates a supervisor without any tasks. `clock` measures the shutdown timeouts.
     pub fn new(clock: SharedClock) -> Self {
         // Only the first failure is reported. Later ones find the channel full and are dropped.
         let (report, ended) = mpsc::channel(1);
         Self { clock, parts: Vec::new(), stage: None, ended, report }
     }
 
-    /// Puts the parts that are added from now on into this stage. The highest stage stops first.
+    /// Sets the shutdown stage of the tasks and stop hooks that are added from now on. Those in one stage stop concurrently, and the
+    /// highest stage stops first.
     pub fn stage(&mut self, stage: usize) -> &mut Self {
         self.stage = Some(stage);
         self
@@ -86,7 +88,8 @@ impl Supervisor {
         self.push(name, within, Work::Task { stop, done, abort });
     }
 
-    /// Registers a stop hook for something that is already running, with a timeout of `within`.
+    /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within the timeout
+    /// `within`.
     pub fn on_stop(&mut self, name: &'static str, within: Duration, stop: impl Future<Output = ()> + Send + 'static) {
         self.push(name, within, Work::Hook(Box::pin(stop)));
     }
@@ -96,7 +99,7 @@ impl Supervisor {
         self.parts.push(Part { stage, name, within, work });
     }
 
-    /// Waits until `stop` completes or a task ends, then stops all parts in reverse order.
+    /// Waits until `stop` completes or a task ends. Then shuts down all tasks and runs all stop hooks, in the reverse order of their start.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), SupervisorError> {
         let outcome = tokio::select! {
             biased;
@@ -106,7 +109,7 @@ impl Supervisor {
         if let Err(error) = &outcome {
             error!(%error, "a component of the server has failed; stopping all other components");
         }
-        // After a failure, stop quickly: the broken part may block the others, and a restart fixes it.
+        // After a failure, use short shutdown timeouts. The failed task may block the others, and restarting the process fixes that.
         let within_max = if outcome.is_ok() { Duration::MAX } else { STOP_TIMEOUT_AFTER_FAILURE };
         self.parts.sort_by_key(|part| part.stage);
         while let Some(stage) = self.parts.last().map(|part| part.stage) {

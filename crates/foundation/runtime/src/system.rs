@@ -14,10 +14,11 @@ pub use linux::{available_bytes, host_name, open_files_limit, resident_bytes, us
 pub use macos::{available_bytes, host_name, open_files_limit, resident_bytes, usage};
 pub use usage::Usage;
 
-/// Logs each fact that this system does not report, with its consequence. Call it once, at startup.
+/// Logs a warning for each value that the operating system does not report, such as the memory size, with the consequence. Call it once, at
+/// startup.
 pub fn warn_of_missing_facts() {
     if available_bytes().is_none() {
-        tracing::warn!("the system does not report the size of its memory: set `memory.limit`, or a default applies");
+        tracing::warn!("the system does not report the size of its memory, so a default limit applies unless you set `memory.limit`");
     }
     if resident_bytes().is_none() {
         tracing::warn!("the system does not report the memory of this process, so only estimates limit its use");

@@ -13,7 +13,8 @@ flamelake_config::section! {
         /// Collector that receives the server's own traces with OTLP over gRPC, for example `http://collector:4317`. With `https://`, the
         /// CA certificates of the machine are used. Empty: no traces.
         "tracing.otlp-endpoint" => pub otlp_endpoint: String = String::new(),
-        /// Share of traces to record, from 0 to 1, if the caller has not decided this.
+        /// Share of traces to record, from 0 to 1. It applies only if the request's trace headers do not already say whether to record the
+        /// trace.
         "tracing.sampling-ratio" => pub sampling_ratio: f64 = 1.0,
     }
 }

@@ -57,7 +57,7 @@ impl Exemplars {
         let mut help = None;
         for line in text.lines() {
             if line.starts_with("# HELP ") {
-                // Hold the line back, because the family's name depends on the `TYPE` line that follows.
+                // Write the `HELP` line later. The metric name to use in it depends on the `TYPE` line that follows.
                 help = Some(line);
                 continue;
             }

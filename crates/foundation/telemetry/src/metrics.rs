@@ -22,7 +22,8 @@ pub fn encode(registry: &Registry) -> Result<String, prometheus::Error> {
     encode_for(registry, &|_| true)
 }
 
-/// Like [`encode`], for a reader that may see only some tenants by name. The other tenants are summed.
+/// Like [`encode`], for a caller that may see only the tenants for which `is_shown` is true. The counters of all other tenants are summed
+/// under one label value.
 pub fn encode_for(registry: &Registry, is_shown: &dyn Fn(&str) -> bool) -> Result<String, prometheus::Error> {
     let mut text = Vec::new();
     let mut families = registry.gather();

@@ -9,7 +9,8 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// The target of exported spans. Crates that cannot depend on this constant use the same string literal.
+/// The `tracing` target that marks a span for export to the trace collector. Crates that cannot depend on this constant use the same string
+/// literal.
 pub const SPAN: &str = "flamelake::span";
 
 const TRACEPARENT: &str = "traceparent";

@@ -85,7 +85,7 @@ impl Writer {
                 self.out.push(b'"');
                 self.out.extend_from_slice(name.as_bytes());
                 self.out.extend_from_slice(b"\":[");
-                // Only a list keeps the opening bracket.
+                // Remove the `[` that was just written, unless the field is a list.
                 self.out.truncate(self.out.len() - usize::from(open_list == 0));
             }
             match kind {

@@ -1,4 +1,5 @@
-//! The traits through which roles call each other: in memory in `--target=all`, over gRPC in a cluster.
+//! The traits through which the server's roles (distributor, ingester, querier and so on) call each other. The calls stay in memory with
+//! `--target=all`, and use gRPC in a cluster.
 
 mod member;
 mod ingester;

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 const VERSION: u8 = 1;
 
-/// A key that seals values into texts and opens them again.
+/// A key that encrypts and authenticates ("seals") a value as text for a cookie, and decrypts ("opens") that text again.
 #[derive(Debug)]
 pub struct CookieCipher {
     key: RandomizedNonceKey,

@@ -1,4 +1,4 @@
-//! The interface through which the guard looks up the tenants and tokens that operators manage with the admin API.
+//! The interface through which the access check of a request looks up the tenants and tokens that operators manage with the admin API.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -7,10 +7,11 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::{Right, TokenGrant};
 
-/// A tenant name shorter than this is not checked for being a misplaced token. Usual requests therefore need no extra hash.
+/// Clients sometimes send their token as the tenant name by mistake. Only names of at least this length are checked for that, so usual
+/// requests need no extra hashing.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// Returns the words of a tenant header that are long enough to be a misplaced token.
+/// Returns the words of a tenant header that are long enough to be a token that the client put there by mistake.
 pub fn list_possible_secrets(header: &[u8]) -> impl Iterator<Item = &[u8]> {
     let words = header.split(|byte| b"|: ".contains(byte));
     words.filter(|word| word.len() >= SECRET_BYTES_MIN)
@@ -25,7 +26,7 @@ pub struct RequestRecord<'a> {
     pub sha256: &'a str,
     /// The client's network address.
     pub address: String,
-    /// The tenant header, or the only tenant of the token.
+    /// The value of the request's tenant header. Without that header, it is the token's tenant if the token has exactly one.
     pub tenant: &'a str,
     /// Why the request was refused. `None` if it was admitted.
     pub refusal: Option<&'a str>,
@@ -42,8 +43,8 @@ pub struct StoredToken {
     pub author: TokenAuthor,
 }
 
-/// The kind of caller that stored a token. That caller can choose any hash, so only tokens stored by an operator may affect the requests of
-/// other tenants.
+/// The kind of caller that stored a token through the admin API. A caller can store any hash as a token, even the hash of another tenant's
+/// name or token. So only tokens stored by an operator may affect the requests of other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenAuthor {
     /// A caller with the right `admin` for all tenants.
@@ -54,11 +55,12 @@ pub enum TokenAuthor {
     Unknown,
 }
 
-/// The tokens and the states of tenants that the admin API has stored, as the guard sees them. All methods answer from memory.
+/// Gives the access check of a request the data that the admin API has stored: tokens, and whether tenants are suspended or removed. All
+/// methods answer from memory.
 pub trait Gate: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
-    /// Checks whether the state of a tenant allows a request.
+    /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
     /// Returns the number of the tenant's current life. A tenant that is removed and created again under the same name starts a new life.
     /// Returns `None` from when the erasure of a removed tenant starts until the tenant is created again.
@@ -67,8 +69,8 @@ pub trait Gate: Debug + Send + Sync {
     fn record_request(&self, record: RequestRecord<'_>);
 }
 
-/// The life of each of a request's tenants when the request was admitted. If a tenant is removed and its name is used again, a slow
-/// request must not reach the new tenant's data.
+/// Detects that a tenant was removed while a request was running. It records which incarnation ("life") of each tenant name was current
+/// when the request was admitted. If the name is then used again, a slow request must not reach the new tenant's data.
 #[derive(Debug, Default)]
 pub struct AdmittedLives {
     gate: Option<Arc<dyn Gate>>,

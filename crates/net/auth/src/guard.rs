@@ -56,7 +56,7 @@ pub struct Guard {
     /// Whether this is the admin port, which only operators can reach.
     is_admin_port: bool,
     refused: IntCounterVec,
-    /// Opens the sessions of signed-in users. `None` if single sign-on is disabled.
+    /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
     sign_on: Option<Arc<SessionSealer>>,
     gate: Option<Arc<dyn Gate>>,
 }
@@ -73,7 +73,7 @@ pub trait PortChecks {
     fn address(&self) -> String;
 }
 
-/// The guard's decision for a request that may proceed.
+/// The result of a successful access check: who the caller is, and which tenants the request may use.
 #[derive(Debug)]
 pub struct Admission {
     /// The access that the path requires.
@@ -86,11 +86,11 @@ pub struct Admission {
     pub visible_tenants: VisibleTenants,
     /// The tenants that the caller may administer. Set only for [`Access::TenantAdmin`] paths, and `None` for an operator.
     pub own_tenants: Option<Vec<TenantId>>,
-    /// The lives of the request's tenants. The request is stopped if one of these tenants is removed.
+    /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
     pub lives: AdmittedLives,
 }
 
-/// What [`Guard::admit`] has found out about a request before it consults the gate.
+/// What [`Guard::admit`] has found out about a request before it checks whether the tenants are suspended or removed.
 #[derive(Clone, Copy, Debug)]
 struct RequestFacts {
     tenancy: Tenancy,
@@ -135,12 +135,13 @@ impl Guard {
         Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None }
     }
 
-    /// Also accepts the sessions that `seal` can open, if it is given.
+    /// Also accepts the sessions of signed-in users, which `seal` decrypts. `None` means that single sign-on is disabled.
     pub fn with_sign_on(self, seal: Option<Arc<SessionSealer>>) -> Self {
         Self { sign_on: seal, ..self }
     }
 
-    /// Also applies the tokens and the states of tenants that the admin API has stored.
+    /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `gate`
+    /// provides that data.
     pub fn with_gate(self, gate: Arc<dyn Gate>) -> Self {
         Self { gate: Some(gate), ..self }
     }
@@ -188,7 +189,8 @@ impl Guard {
             .filter(|_| required == Access::TenantAdmin)
             .and_then(|identity| find_own_tenants(identity, tenancy))
             .map(<[_]>::to_vec);
-        // The tenants whose removal must stop this request. Operator requests have none, because they must be able to remove a tenant.
+        // List the tenants whose removal must stop this request while it runs. The list is empty for an operator's request, because that
+        // request may itself remove a tenant.
         let served = match (required, tenancy) {
             (Access::Open | Access::AnyToken | Access::Operator | Access::Needs(Right::Admin), _) => Vec::new(),
             (Access::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
@@ -241,7 +243,7 @@ impl Guard {
             .and_then(|value| value.to_str().ok());
         let tenant = if tenancy == Tenancy::Single { "anonymous" } else { stated.unwrap_or_default() };
         let checked = match required {
-            // Handlers refuse a header that cannot be parsed.
+            // A tenant header that cannot be parsed passes this check. The request's handler refuses it later.
             Access::Needs(right) if caller.is_some() && right != Right::Admin => {
                 TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
             }
@@ -288,7 +290,8 @@ impl Guard {
         let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
-        // The file takes precedence in two cases: while the stored tokens cannot be read, and if a customer has stored the same hash.
+        // The tokens file takes precedence in two cases. One is that the tokens of the admin API cannot be read. The other is that the same
+        // hash was stored by a customer, who administers only some tenants.
         let is_unreadable = grant.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable);
         if (is_unreadable || author == TokenAuthor::Customer)
             && let Some(identity) = file.find(token)
@@ -324,7 +327,7 @@ impl Guard {
                     .map_err(|_| error)
             }),
             Access::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
-            // These paths concern the whole process, and so all its tenants.
+            // These admin paths affect the whole process. So the token must have the right `admin` for all tenants.
             Access::Needs(Right::Admin) if tenancy == Tenancy::Multi => {
                 check_operator_scope(with(Right::Admin)?, tenancy)
             }
@@ -460,8 +463,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<Call
 fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         Access::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
-        // In the older format of the tokens file, `admin` implies `delete` and applies to the whole process, whatever tenants the line
-        // names. So check the tenant only if `delete` was granted explicitly.
+        // On a line of the tokens file in the older format, `admin` implies `delete` for all tenants, whichever tenants the line names. So
+        // check the token's tenants only if `delete` was granted explicitly.
         Access::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         Access::Needs(Right::Admin)
         | Access::AnyToken

@@ -25,7 +25,8 @@ pub struct User {
     pub groups: Vec<String>,
 }
 
-/// Seals values with a lifetime, and opens them until they expire.
+/// Encrypts ("seals") a value, such as a session, together with its expiry time. It decrypts ("opens") the value again only before that
+/// time.
 #[derive(Debug)]
 pub struct SessionSealer {
     cipher: CookieCipher,
@@ -57,7 +58,8 @@ impl SessionSealer {
         self.clock.unix_nanos() / 1_000_000
     }
 
-    /// Seals `value` for one `purpose`. Returns `None` only if serialisation or encryption fails, which is not expected.
+    /// Encrypts `value` as a text that can be decrypted only with the same `purpose`, and only during `lifetime`. Returns `None` only if
+    /// serialisation or encryption fails, which is not expected.
     pub fn seal<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
         let expires_at_ms = self.now_ms().saturating_add(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
         self.cipher.seal(purpose.as_bytes(), &Expiring { expires_at_ms, value })

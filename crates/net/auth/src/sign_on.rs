@@ -35,7 +35,8 @@ const SIGN_IN_COOKIE_PREFIX: &str = "flamelake_sign_in";
 const SIGN_IN_COOKIES_BYTES_MAX: usize = 5000;
 /// The cookie that holds the user's name. Unlike the other cookies, it can be read by the scripts of the web UI.
 const USER_COOKIE: &str = "flamelake_person";
-/// The purposes for which [`PendingSignIn`] and [`SessionCode`] are sealed.
+/// The purposes with which [`PendingSignIn`] and [`SessionCode`] are encrypted. Decryption requires the same purpose, so one cannot be
+/// passed off as the other.
 const SIGN_IN_PURPOSE: &str = "sign-in";
 const FETCH_PURPOSE: &str = "fetch";
 /// The maximum length of a sealed session. Browsers limit a cookie to 4096 bytes, including its name and attributes.
@@ -76,7 +77,8 @@ struct WaitingCommand {
     challenge: String,
 }
 
-/// The content of the code that the browser passes to `flamelake login`. The code can be redeemed only with the command's verifier.
+/// The decrypted content of the code that the browser passes to `flamelake login`. The server exchanges the code for the session only if
+/// the command sends the PKCE verifier that matches `challenge`.
 #[derive(Serialize, Deserialize)]
 struct SessionCode {
     session: String,
@@ -148,7 +150,7 @@ impl SignOn {
         }))
     }
 
-    /// The sealer with which the guard opens sessions.
+    /// Returns the object that encrypts and decrypts sessions. The access check of each request needs it to read them.
     pub fn sealer(&self) -> Arc<SessionSealer> {
         Arc::clone(&self.sealer)
     }
@@ -206,7 +208,8 @@ impl SignOn {
         let person = self.identify(params, &sign_in).await.map_err(|error| {
             let why = format!("{error:#}");
             warn!(audit = "sign-in-refused", reason = why, "a sign-in was refused");
-            // The operator may now change the provider, for example by adding a scope. The next attempt must see that.
+            // After a refused sign-in, the operator may reconfigure the identity provider, for example by adding a scope. Clear its cached
+            // metadata, so that the next attempt sees the change.
             self.provider.clear_cache();
             StatusError::new(ErrorCode::PermissionDenied, why)
         })?;
@@ -244,7 +247,7 @@ impl SignOn {
         let claims = claims.context("the sign-in failed")?;
         let name = claims.name();
         let groups = claims.groups(self.provider.groups_claim(), &self.tokens.groups());
-        let groups = groups.with_context(|| format!("{name} is signed in at the provider, but has no rights here"))?;
+        let groups = groups.with_context(|| format!("{name} is signed in at the provider, but has no rights on this Flamelake server"))?;
         Ok(User { name, groups })
     }
 

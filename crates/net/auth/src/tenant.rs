@@ -63,7 +63,7 @@ impl Tenants {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
-                "{what} takes exactly one tenant, the request names {}",
+                "{what} takes exactly one tenant, but the request names {}",
                 tenants.len()
             ))),
         }

@@ -88,7 +88,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Whether the identity has `right`, directly or implied by a legacy line.
+    /// Whether the identity has `right`. On a line in the older format of the tokens file, `query` also implies `write-settings`, and
+    /// `admin` implies `delete`.
     pub(crate) fn has(&self, right: Right) -> bool {
         let implied_by = match right {
             Right::WriteSettings => Right::Query,
@@ -178,7 +179,7 @@ impl Tokens {
         tokens
     }
 
-    /// Whether a line has this hexadecimal SHA-256.
+    /// Whether the tokens file contains a token with this hexadecimal SHA-256.
     pub fn has_hash(&self, sha256: &str) -> bool {
         let mut hash = [0; 32];
         hex::decode_to_slice(sha256, &mut hash).is_ok() && self.state.read().grants.contains_key(&Holder::Token(hash))
@@ -205,8 +206,8 @@ impl Tokens {
         groups
     }
 
-    /// Combines the grants of all the user's groups. If some of them have the `needed` right, only those count, so that one group's right
-    /// does not extend to another group's tenants.
+    /// Combines the rights and tenants of all the user's groups. If some groups have the `needed` right, only those count. Otherwise a
+    /// right that one group has would extend to the tenants of another group.
     pub(crate) fn identify_user(&self, user: &User, needed: Option<Right>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
@@ -286,7 +287,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     Ok((Holder::Token(hash), identity(exact.is_some(), words)?))
 }
 
-/// Returns the name of a group as its line must write it.
+/// Escapes a group name for the tokens file: `%` becomes `%25`, and a space becomes `%20`.
 pub(crate) fn escape_group(name: &str) -> String {
     name.replace('%', "%25").replace(' ', "%20")
 }

@@ -29,7 +29,8 @@ pub(crate) struct BaselineArgs {
 }
 
 impl BaselineArgs {
-    /// Derives the baseline's selector and range, in Unix milliseconds, from those of the candidate.
+    /// Returns the selector and the time range, in Unix milliseconds, of a comparison's baseline. `query` and `times` select the candidate,
+    /// which is compared with that baseline.
     pub(crate) fn resolve(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;

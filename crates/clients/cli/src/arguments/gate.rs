@@ -11,13 +11,15 @@ use crate::output::terminal::{escape_line_breaks, remark};
 /// The flags that define which cost increase counts as a regression.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct GateArgs {
-    /// End with exit code 4 if a function costs more for the same work, by more than this share of the baseline's total: 2 or 2%.
+    /// End with exit code 4 if a function's cost grows by more than this share of the baseline's total cost: 2 or 2%. Growth that comes
+    /// from more requests does not count.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(crate) fail_over: Option<f64>,
-    /// End with exit code 3 if the profiles neither show such growth nor rule it out.
+    /// End with exit code 3 if the profiles can neither confirm nor rule out growth above --fail-over.
     #[arg(long, requires = "fail_over")]
     pub(crate) fail_undecided: bool,
-    /// Both sides did the same work, as in a benchmark, so any higher cost counts. --fail-over then also applies to the total.
+    /// Assume that the baseline and the candidate had the same load, as in a benchmark, so any higher cost counts. --fail-over then also
+    /// applies to the total cost.
     #[arg(long)]
     pub(crate) same_load: bool,
 }
@@ -56,7 +58,8 @@ impl GateArgs {
                 format_change(work)
             )
         });
-        // Older servers do not report `regressions`, without which the outcome cannot be stated.
+        // Print the outcome line only if the response has the field `regressions`. The line depends on that field, and older servers do not
+        // send it.
         Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
     }
 }

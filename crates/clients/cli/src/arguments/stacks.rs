@@ -11,10 +11,10 @@ pub(crate) struct StackArgs {
     /// Show only the service's own code. The cost of a library goes to the line that calls it.
     #[arg(long, global = true)]
     own: bool,
-    /// Keep only the stacks through a match: a regular expression, name:…, package:…, file:… or origin:runtime.
+    /// Keep only the stacks with a matching frame: a regular expression, name:…, package:…, file:… or origin:runtime.
     #[arg(long, global = true, value_name = "MATCH")]
     focus: Vec<String>,
-    /// Drop the stacks through a match.
+    /// Drop the stacks that have a matching frame.
     #[arg(long, global = true, value_name = "MATCH")]
     ignore: Vec<String>,
     /// Remove the matching frames. Their own cost goes to their callers.
@@ -23,10 +23,10 @@ pub(crate) struct StackArgs {
     /// Remove all frames that do not match.
     #[arg(long, global = true, value_name = "MATCH")]
     show: Vec<String>,
-    /// Begin stacks at their outermost match, and drop those without one.
+    /// Begin each stack at its outermost matching frame, and drop the stacks without a match.
     #[arg(long, alias = "show_from", global = true, value_name = "MATCH")]
     show_from: Vec<String>,
-    /// End stacks at their innermost match.
+    /// End each stack at its innermost matching frame.
     #[arg(long, alias = "prune_from", global = true, value_name = "MATCH")]
     prune_from: Vec<String>,
     /// What a frame stands for: function, package, file or line.

@@ -23,20 +23,20 @@ pub(crate) enum Admin {
     Tokens(tokens::Tokens),
     /// Show what each tenant has used in a month.
     Usage(usage::Usage),
-    /// List the clients whose requests were rejected in the last hour because of their token or their tenant's state.
+    /// List the clients whose requests were rejected in the last hour, because of their token or because their tenant is suspended or
+    /// removed.
     Refused(ApiArgs),
     /// Show who has changed tenants, limits and tokens, the newest 50 changes first.
     Changes {
-        /// List the changes before this version.
+        /// List only the changes older than this one, given by its number in the column `version`.
         #[arg(long, value_name = "VERSION")]
         before: Option<u64>,
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Restore the stored tenants and tokens from the memory of the running processes, after data was lost from the
-    /// bucket.
+    /// Repair the tenants and tokens in the bucket after data loss, from the copies that running servers have in memory.
     Repair(ApiArgs),
-    /// Delete profiles permanently, with a receipt that says whether anything is left.
+    /// Delete profiles permanently. A final report, the receipt, says whether any are left.
     #[command(subcommand)]
     Delete(delete::Delete),
 }

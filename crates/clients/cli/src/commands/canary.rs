@@ -45,7 +45,7 @@ pub(crate) struct Canary {
     /// Time between profiles.
     #[arg(long, default_value = "1m", value_parser = duration, value_name = "DURATION")]
     every: Duration,
-    /// How long to retry a failed push, and then a query that does not find the profile. 0 = one attempt each.
+    /// How long to retry a failed push, and how long to repeat a query that does not find the profile. 0 = one attempt each.
     #[arg(long, default_value = "10s", value_parser = duration_or_zero, value_name = "DURATION")]
     wait: Duration,
     /// Age at which each profile is queried a second time. 0 = never.
@@ -95,7 +95,7 @@ impl Canary {
             signal = stop_signal() => signal.map(|_| ()).context("cannot install the signal handlers"),
         };
         if let Some(url) = &self.then_post {
-            // The exit code reflects the check itself, so only report this failure.
+            // If the `--then-post` request fails, only print the error. The exit code must show whether the test profile was read back.
             if let Err(error) = post(url).await {
                 say_error(&error.context(format!("--then-post {url}")));
             }

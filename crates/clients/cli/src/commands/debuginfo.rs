@@ -50,7 +50,8 @@ pub(crate) struct Upload {
     /// The version of the service, as in the label of its profiles.
     #[arg(long, requires = "service", value_name = "VERSION")]
     service_version: Option<String>,
-    /// Continue an interrupted upload. Without this flag, you can upload the file again once the interrupted upload has expired.
+    /// Continue an interrupted upload. Without this flag, the file can be uploaded again only after the interrupted upload has expired on
+    /// the server.
     #[arg(long)]
     resume: bool,
     #[command(flatten)]
@@ -99,7 +100,8 @@ struct Candidate {
 #[derive(Debug)]
 enum Content {
     Binary,
-    /// An ELF file that no process runs, such as a supplementary file of `dwz`.
+    /// An ELF file that is not a program or library. For example, the tool `dwz` writes such files for debug information that several
+    /// binaries share.
     Part,
     /// A source map. `script` is the path of its script, relative to the folder on the command line.
     Map {

@@ -1,5 +1,5 @@
-//! `flamelake diff`: compares a baseline with a candidate. Shows how the total cost and the amount of work changed, and
-//! which functions cost more or less for the same work. Its exit code can fail a CI pipeline.
+//! `flamelake diff`: compares two sets of profiles, the baseline and the candidate. Shows how the total cost and the load changed, and
+//! which functions cost more or less after correcting for the number of requests. Its exit code can fail a CI pipeline.
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
@@ -122,7 +122,7 @@ impl Diff {
         let Some((types, found)) = compare(&base, &queries, &options).await? else {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
-            // A gate must not pass when there was nothing to check.
+            // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
             ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
         };

@@ -40,7 +40,7 @@ pub(crate) struct Findings {
     /// Before listing, analyse the profiles since this time again, such as 5d or yesterday.
     #[arg(long, value_name = "FROM", allow_hyphen_values = true)]
     refresh: Option<String>,
-    /// Hide the finding with this ID, which is the parameter `finding` of its address.
+    /// Hide the finding with this ID. The ID is the parameter `finding` in the finding's link.
     #[arg(long, value_name = "ID", conflicts_with_all = ["service", "kind", "all", "refresh", "restore"])]
     dismiss: Option<String>,
     /// Show a dismissed finding again.
@@ -63,7 +63,7 @@ impl Findings {
             Some(id) => {
                 let changed = client.set_dismissed(id.trim(), self.dismiss.is_some()).await?;
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
-                // Fetch the service's list too, because only a list response includes the price information.
+                // Also list the service's findings, because only that response has the prices on which the cost estimates are based.
                 FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
             }
             None => self.list(&client).await?,

@@ -42,10 +42,11 @@ pub(crate) struct Gate {
     /// Folder or file with the profiles of the new build.
     #[arg(value_name = "NEW")]
     candidate: PathBuf,
-    /// End with exit code 4 if a benchmark or one of its functions costs more, by more than this share of the benchmark's old total.
+    /// End with exit code 4 if the cost of a benchmark, or of one of its functions, grows by more than this share of the benchmark's old
+    /// total.
     #[arg(long, default_value = "5%", value_name = "PERCENT", value_parser = percent)]
     fail_over: f64,
-    /// End with exit code 3 if the runs neither show such growth nor rule it out.
+    /// End with exit code 3 if the profiles can neither confirm nor rule out growth above --fail-over.
     #[arg(long)]
     fail_undecided: bool,
     /// Profile type: cpu, alloc, wall, or a part of the name that matches only one type. Default: CPU time.
@@ -71,7 +72,7 @@ enum GateFormat {
     Markdown,
     /// Text for the terminal.
     Table,
-    /// One object with all benchmarks, and the comparison of the worst.
+    /// One object with the results of all benchmarks, and the detailed comparison of the worst benchmark.
     Json,
 }
 

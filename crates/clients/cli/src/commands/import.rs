@@ -78,7 +78,8 @@ pub(crate) struct Import {
     target: Target,
 }
 
-/// Parses a step of whole seconds. Responses have only millisecond precision, and the purpose of steps is to produce fewer profiles.
+/// Parses `--step`, which must be a whole number of seconds. Finer steps are not useful: the source server's times have only millisecond
+/// precision, and steps exist to merge many profiles into one.
 fn step(text: &str) -> Result<Duration, String> {
     let whole = |step: &Duration| step.as_secs() > 0 && step.subsec_nanos() == 0;
     parse_duration(text)
@@ -88,9 +89,10 @@ fn step(text: &str) -> Result<Duration, String> {
 
 impl Import {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let step_ms = i64::try_from(self.step.as_millis()).context("--step is too long")?;
+        let step_ms = i64::try_from(self.step.as_millis()).context("--step is too long: use a duration such as 15s or 1m")?;
         let [start, end] = range("", &self.from, &self.until)?;
-        // Align the steps to multiples of their length. Otherwise, a second run with another start would cut different steps.
+        // Round the start down to a multiple of the step length. Otherwise, repeating the import with another `--from` would divide time at
+        // different boundaries.
         let start = start - start.rem_euclid(step_ms);
         let what = serde_json::json!({
             "source": self.source, "tenant": self.source_tenant, "query": self.query, "step_ms": step_ms,

@@ -11,7 +11,8 @@ use super::ui::{FileServer, ServerCommand};
 use crate::desktop::wait_for_stop_signal;
 use crate::target::{Target, page};
 
-/// The default start of a range when profiles come from files. They are stored at startup, and an assistant may run for days.
+/// The default start of a query's time range when profiles come from files. The files get the time of this command's start, and an
+/// assistant may keep the command running for days.
 const FROM_OF_FILES: &str = "now-7d";
 
 #[derive(Debug, Args)]

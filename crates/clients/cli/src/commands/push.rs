@@ -67,7 +67,7 @@ pub(crate) struct Push {
     /// Samples per second, for formats that count samples of time.
     #[arg(long, default_value_t = 100, value_name = "HERTZ")]
     sample_rate: u32,
-    /// How long the profiler ran until now, for formats that do not state it: 30s. Without it, they have sums but no rates.
+    /// How long the profiler ran until now, for formats that do not state it: 30s. Without a duration, queries show totals but no rates.
     #[arg(long, value_parser = crate::time::duration)]
     duration: Option<std::time::Duration>,
     /// Label of the series. Specify at least service_name. Can be repeated.
@@ -98,7 +98,7 @@ struct PushInput {
     is_found: bool,
     /// How the file's cumulative values are handled, if it has any.
     treatment: Treatment,
-    /// The previous file of the same process, which `treatment` refers to.
+    /// The previous file of the same process, against which this file's cumulative values are compared.
     earlier: Option<PathBuf>,
     /// The downloaded profile, if `path` is a URL.
     fetched: Option<Bytes>,
@@ -149,8 +149,8 @@ impl PushInput {
         self.fetched.clone().map_or_else(|| read(&self.path), unpack)
     }
 
-    /// Converts a decompressed file to a pprof for subtraction, if its format allows that. Also returns the path from
-    /// which the profile's name is derived.
+    /// Returns the decompressed file as pprof, so that its cumulative values can be subtracted, or `None` if its format does not allow
+    /// that. Also returns a path from which the label `__name__` is derived.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| Format::detect(&plain).ok())? {
             Format::Pprof => Some((path.to_owned(), plain)),
@@ -202,7 +202,8 @@ impl PushInput {
         }
     }
 
-    /// For a pprof with cumulative values, returns the profiles that replace it, if any, and a message that says what happens to them.
+    /// Handles the cumulative values of a pprof file, for example by subtracting the previous file. Returns the profiles to send in place
+    /// of the file, and a message for the user. Both are `None` if the file has no cumulative values.
     fn treat(&self, plain: &[u8]) -> anyhow::Result<(Option<Vec<Profile>>, Option<String>)> {
         let profile = decode(plain)?;
         if self.has_deltas(&profile) || counters::cumulative_types(&profile).is_empty() {
@@ -220,8 +221,8 @@ impl PushInput {
         Ok((parts, Some(self.treatment.describe(&profile, earlier))))
     }
 
-    /// Reads a pprof that may be subtracted, with its labels. Errors are reported when the file is sent. Pipes can be read only once, so
-    /// they are left out.
+    /// Reads this file's labels and profile, to plan which files are subtracted from each other. Returns `None` on errors, which are
+    /// reported when the file is sent. Also returns `None` for a pipe, which can be read only once.
     fn load(&self) -> Option<(SeriesKey, Profile)> {
         if self.path == Path::new(STDIN) || !self.path.is_file() {
             return None;
@@ -338,7 +339,8 @@ impl Push {
         }
     }
 
-    /// Lists the files to push, expanding folders, and finds the files that are subtracted from each other.
+    /// Lists the files to push, including those in folders. For each file with cumulative values, it also finds the earlier file to
+    /// subtract.
     async fn sources(&self) -> anyhow::Result<Vec<PushInput>> {
         let mut sources = Vec::new();
         for path in &self.files {
@@ -450,7 +452,7 @@ impl Push {
         Ok(self.labels.iter().cloned().chain(name).collect())
     }
 
-    /// Builds the request for a pprof file. `parts` are sent instead of it, if given.
+    /// Builds the push request for a pprof file. If `parts` is given, those profiles are sent in place of the file's contents.
     fn request(
         &self,
         path: &Path,
@@ -507,7 +509,8 @@ impl Request {
     /// Sends the request, and returns the server's messages about parts that it skipped.
     async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         match self {
-            // The first file of a process has nothing to send if all its values are cumulative.
+            // The request can be empty. If a process's first file has only cumulative values, it is just subtracted from the next file and
+            // not stored.
             Self::Push(request) if request.series.is_empty() => Ok(Vec::new()),
             Self::Push(request) => client.push(request).await.map(|()| Vec::new()),
             Self::Post(post) => post.send(client).await,
@@ -538,7 +541,7 @@ fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
 }
 
 fn unpack(bytes: Bytes) -> anyhow::Result<(Bytes, Bytes)> {
-    // A capture that is refused anyway can be very large, or unfinished.
+    // Do not decompress the capture files of memray and heaptrack. They are refused later anyway, and they can be very large or unfinished.
     let plain = if detect_compressed_capture(&bytes).is_some() {
         bytes.clone()
     } else {
@@ -561,8 +564,8 @@ fn is_plain_or_gzip(file: &[u8]) -> bool {
     !is_compressed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_compressed(&inner))
 }
 
-/// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is
-/// `--kind` or the file name, decides between them.
+/// Derives the label `__name__` of a pprof profile by the same rules as the server. Go's mutex and block profiles look the same, so `hint`
+/// decides between them. It is the value of `--kind`, or the file name.
 fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
     let name = derive_profile_name(plain)?;
     let hint = hint.to_ascii_lowercase();

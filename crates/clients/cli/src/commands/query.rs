@@ -64,7 +64,7 @@ pub(crate) enum QueryCommand {
         #[command(flatten)]
         which: SeriesArgs,
     },
-    /// Show the rate, or the average of a state, over time.
+    /// Show the cost over time: a rate, or an average for values such as memory in use.
     Series {
         #[command(flatten)]
         which: SeriesArgs,
@@ -130,7 +130,7 @@ pub(crate) enum QueryCommand {
         /// File to write; - is standard output: go tool pprof <(flamelake query pprof shop -o -)
         #[arg(long, short = 'o', default_value = "profile.pb.gz")]
         file: PathBuf,
-        /// Label that samples keep, for go tool pprof -tags. Can be repeated; '*' keeps all.
+        /// Label to keep on the samples, for go tool pprof -tags. Can be repeated; '*' keeps all.
         #[arg(long, value_name = "LABEL", value_delimiter = ',')]
         label: Vec<String>,
     },

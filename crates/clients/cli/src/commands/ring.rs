@@ -11,7 +11,7 @@ use crate::target::Target;
 
 #[derive(Debug, Args)]
 pub(crate) struct Ring {
-    /// Remove a dead member. If it has a log, another member recovers the log first.
+    /// Remove a dead server process from the cluster. If it has a write-ahead log, another process recovers that log first.
     #[arg(long, value_name = "ID")]
     forget: Option<String>,
     /// With --forget: remove the member although its log was on its own disk and is lost. Profiles that it had acknowledged but not yet

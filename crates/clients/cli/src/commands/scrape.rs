@@ -30,7 +30,7 @@ use crate::target::Target;
 use crate::time::duration;
 
 const INTERVAL_DEFAULT: &str = "15s";
-/// How long to wait after the end of `--duration` for requests to programs that are still running.
+/// How long to wait for unfinished requests to the profiled programs after `--duration` has ended.
 const GRACE: Duration = Duration::from_secs(5);
 /// How long the command keeps trying to send queued profiles before it exits.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -122,7 +122,7 @@ impl Scrape {
         }
         let (stored, lost) = outbox.counts();
         remark(&format!("profiles stored: {stored}, not stored: {lost}"));
-        ensure!(lost == 0 || is_stopped, "some profiles were not stored");
+        ensure!(lost == 0 || is_stopped, "some profiles were not stored: the server rejected them or could not be reached");
         ensure!(stored > 0 || is_stopped, "no target returned a profile");
         Ok(())
     }

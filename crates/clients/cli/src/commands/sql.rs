@@ -1,5 +1,5 @@
-//! `flamelake sql`: its arguments, and the code that runs the installed DuckDB. The crate `flamelake` finds the live blocks, because that
-//! requires access to the storage.
+//! `flamelake sql`: its arguments, and the code that runs the installed DuckDB. The crate `flamelake` lists the blocks (Parquet files) to
+//! query, because that requires access to the storage.
 
 mod arguments;
 mod cells;

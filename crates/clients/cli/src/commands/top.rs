@@ -29,7 +29,7 @@ pub(crate) struct Top {
     /// Maximum number of rows. Default: what fits on the terminal, 30 in a pipe, all in JSON and CSV.
     #[arg(long, short = 'n', value_parser = rows)]
     rows: Option<usize>,
-    /// Sort by the cost including called functions, not by own cost.
+    /// Sort by the cost including called functions, not by the cost of the function itself.
     #[arg(long)]
     cumulative: bool,
     /// Rank the values of this label instead of functions.
@@ -46,7 +46,8 @@ impl Top {
     }
 }
 
-/// The number of rows to request: the given number, or else what a table can show, or else all.
+/// Returns how many rows to request from the server. This is `rows` if the user gave it. Otherwise it is what fits on the screen for a
+/// table, and all rows for JSON and CSV.
 fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> {
     Some(if view.format == Format::Table { view.rows(rows, other_lines).max(1) } else { rows.unwrap_or(ROWS_MAX) })
 }

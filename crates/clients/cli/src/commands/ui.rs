@@ -92,7 +92,7 @@ pub(crate) struct FileServer {
 impl FileServer {
     /// Starts the server and waits until it is ready. Port 0 selects a free port.
     pub(crate) async fn start(server: ServerCommand, port: u16) -> anyhow::Result<Self> {
-        let folder = tempfile::Builder::new().prefix("flamelake-ui-").tempdir().context("make a temporary folder")?;
+        let folder = tempfile::Builder::new().prefix("flamelake-ui-").tempdir().context("cannot create a folder for the temporary server")?;
         let log = folder.path().join("server.log");
         let mut process = Command::from(server(&folder.path().join("data"), port)?)
             .stdin(Stdio::null())
@@ -100,7 +100,7 @@ impl FileServer {
             .stderr(std::fs::File::create(&log)?)
             .kill_on_drop(true)
             .spawn()
-            .context("start the server")?;
+            .context("cannot start the temporary server")?;
         let mut greeting =
             BufReader::new(process.stdout.take().context("cannot capture the temporary server's standard output")?)
                 .lines();

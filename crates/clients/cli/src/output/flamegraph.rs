@@ -20,7 +20,7 @@ const WIDE_COLUMNS: usize = 100;
 const EIGHTHS: [char; 8] = ['▏', '▎', '▍', '▌', '▋', '▊', '▉', '█'];
 /// By default, frames below this percentage of the total are omitted.
 const MIN_PERCENT: f64 = 0.5;
-/// Columns of a line that are taken by the share and the spaces around the value and the bar.
+/// Number of characters per line that the percentage and the spaces between the columns take up.
 const FLAMEGRAPH_COLUMNS: usize = 9;
 /// Minimum width of the column of values.
 const VALUE_COLUMNS_MIN: usize = 8;
@@ -80,12 +80,12 @@ fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
     all - frames.len()
 }
 
-/// Lists the frames that are within the limits of `cut`.
+/// Lists the frames that are drawn: those within the maximum depth and above the minimum percentage of `cut`.
 fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
     frames_within(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
-/// Returns the frames as rows for JSON and CSV. `whole` is the total of the selection, which provides the unit.
+/// Returns the frames as rows for JSON and CSV. `whole` is the total cost of all selected profiles, and provides the unit of the values.
 pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Reading) -> Rows {
     let mut rows = Rows::new(&[
         "depth",

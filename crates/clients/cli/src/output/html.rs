@@ -20,8 +20,8 @@ pub(crate) struct HtmlPage {
     /// Whether the page compares two profiles, so that each node has a baseline cost.
     compares: bool,
     names: Vec<String>,
-    /// The call tree nodes, each as (parent ID, name index, own cost, own cost in the baseline). The root has ID 0 and
-    /// is not listed.
+    /// The call tree nodes, each as (parent ID, name index, self cost, self cost in the baseline). The self cost excludes called functions.
+    /// The root has ID 0 and is not listed.
     nodes: Vec<(usize, usize, f64, f64)>,
     #[serde(skip)]
     name_ids: HashMap<String, usize>,
@@ -42,7 +42,7 @@ impl HtmlPage {
         page
     }
 
-    /// Builds a page that compares the average run of an old build with that of a new build.
+    /// Builds a page that compares an old build with a new build. The costs of each build are averaged over its benchmark runs.
     pub(crate) fn from_builds(builds: &[Vec<Run>; 2], unit: &str) -> Self {
         let mut page = Self { unit: unit.to_owned(), compares: true, ..Self::default() };
         for (side, runs) in builds.iter().enumerate() {

@@ -13,7 +13,7 @@ use super::terminal::Screen;
 use crate::time::{Zone, show_range};
 
 const BOLD: &str = "\x1b[1m";
-/// Number of functions shown per profile kind, and the width of each kind's chart.
+/// Number of functions shown for each kind of profile, such as CPU or memory.
 const FUNCTIONS: usize = 3;
 const CHART_COLUMNS: usize = 40;
 

@@ -1,5 +1,5 @@
-//! Draws the result of `flamelake query diff`: each function's cost change for the same work, and its share of the
-//! total before and after.
+//! Draws the result of `flamelake query diff`. For each function, it shows the cost change after correcting for the number of requests, and
+//! the share of the total before and after.
 
 use std::fmt::Write as _;
 
@@ -41,8 +41,8 @@ pub(crate) fn rows(changes: &[FunctionShares]) -> Rows {
     rows
 }
 
-/// Draws the first `rows` functions as a table for the terminal. Only the first column has colours, because a share also changes when
-/// other functions do.
+/// Draws the first `rows` functions as a table for the terminal. Only the first column, the change in cost, has colours. The other columns
+/// are shares of the total, which also change when other functions do.
 pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
     let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
     let mut out =

@@ -25,7 +25,7 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// A file or a pipe.
+    /// The capabilities of standard output when it is a file or a pipe, for tests.
     #[cfg(test)]
     pub(crate) const PIPE: Self =
         Self { is_terminal: false, size: None, has_colours: false, has_cursor: false, has_unicode: true };

@@ -92,7 +92,7 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
     rows
 }
 
-/// Draws the first `rows` functions as a table. `cumulative` means that they are ranked by their total cost.
+/// Draws the first `rows` functions as a table. `cumulative` means that they are ranked by their cost including called functions.
 pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Screen) -> String {
     let shown = &report.functions[..rows.min(report.functions.len())];
     let width = value_columns(shown.iter().flat_map(|row| [&row.own.text, &row.total.text]));
@@ -123,7 +123,7 @@ pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Scree
     out + &costs.footer(report)
 }
 
-/// The value of the only label of a group. It is empty for the profiles that lack the label.
+/// Returns the label value of a group, in a report that is grouped by one label. It is empty for the group of profiles that lack the label.
 fn group_name(group: &GroupRow) -> &str {
     group.labels.values().next().map_or("", String::as_str)
 }
@@ -135,7 +135,7 @@ pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen)
     let costs = CostColumn::new(report, shown.iter().map(|group| &group.reading.cost), screen);
     let mut out = format!("{:>width$}{}  {}\n", "VALUE", costs.cell(YEAR), label.to_uppercase());
     for group in shown {
-        // The averages of different processes do not add up to the total, so they get no share.
+        // Show a percentage only for rates and sums. Averages, such as memory in use per process, do not add up to the total.
         let detail = match group.reading.measure {
             Measure::Average => value_text(explain_value(&group.reading, &report.unit).trim_start(), screen),
             Measure::Rate | Measure::Sum => format!("({:.1}%)", group.share * 100.0),

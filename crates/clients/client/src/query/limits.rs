@@ -39,7 +39,8 @@ impl Limits {
         ms(&self.max_query_length).unwrap_or(i64::MAX)
     }
 
-    /// Removes the part of a range that is older than the look-back, if the range has to be split. Otherwise the server cuts it.
+    /// Removes the part of a time range that is older than the server allows for queries. This is done only if the range needs several
+    /// requests. For a single request, the server shortens the range itself.
     pub(super) fn within_lookback(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
         let oldest = self.lookback().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
         let needs_pieces = end.saturating_sub(start) > self.length_ms();
@@ -53,7 +54,8 @@ impl Limits {
             return Ok(vec![[start, end]]);
         }
         self.check(end - start)?;
-        // Split at whole hours if possible. Two pieces that overlap the same hour would both count its hourly sums.
+        // Split at whole hours if possible. Old profiles may be stored as one sum per hour, and two requests that overlap the same hour
+        // would both count that sum.
         let is_hourly = length % HOUR_MS == 0 && HOUR_MS % step_ms.max(1) == 0;
         let step_ms = if is_hourly { HOUR_MS } else { step_ms };
         let mut pieces = Vec::new();

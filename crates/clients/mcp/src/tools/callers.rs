@@ -55,8 +55,7 @@ impl ToolCall for CallersAndCallees {
             depth: Some(depth + 1),
             ..profiles.request()
         };
-        // Request the lines separately, because older servers reject that part, and the rest of the answer is useful
-        // without it.
+        // Request the costs per source line separately. Older servers reject that request, and the rest of the answer is useful without it.
         let of_lines = ReadingsRequest { include: vec![Part::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));

@@ -21,7 +21,8 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// Untested functions are mentioned only if they differ by at least this fraction of the baseline's total.
+/// A function that could not be tested statistically is mentioned only if its cost differs by at least this fraction of the baseline's
+/// total.
 const UNJUDGED_MIN: f64 = 0.005;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]

@@ -45,7 +45,7 @@ pub(super) struct CostOverTime {
 /// The series of one group, or of the whole selection.
 struct Column {
     name: String,
-    /// The reading that determines the measure and the unit of the values.
+    /// The cost over the whole time range. It tells the unit of `values`, and whether they are rates, averages or sums.
     whole: Reading,
     values: Vec<Option<f64>>,
     sums: Vec<Option<i64>>,
@@ -158,7 +158,8 @@ fn columns(report: &Report, label: Option<&str>) -> Vec<Column> {
     report.groups.iter().map(column).collect()
 }
 
-/// Returns the series of a function in each group of `all` that runs it, costliest first.
+/// Returns the time series of a function's cost, one for each value of `label` under which the function runs, costliest first. The report
+/// `all` lists the label values.
 async fn function_columns(
     function: &str,
     profiles: &Profiles,

@@ -66,7 +66,8 @@ impl ToolCall for FindFunction {
         let index = context.client.functions(&search, &profiles.stored_types);
         let (index, all) = futures::try_join!(index, context.client.readings(&by_service))?;
         let files = files(&index);
-        // If the search result is truncated, any service may run a matching function that is not listed.
+        // Query only the services in which the search found a matching function. If the search result was truncated, query all services,
+        // because matches may be missing from it.
         let may_run = |service: &&str| index.more || files.keys().any(|(_, of)| of == service);
         let services = all.groups.iter().filter_map(|group| group.labels.get(SERVICE_NAME)).map(String::as_str);
         let services: Vec<&str> = services.filter(may_run).collect();
@@ -86,13 +87,14 @@ impl ToolCall for FindFunction {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
         }
         costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
-        // Put sums last, because they cannot be ranked against rates.
+        // Put services last whose profiles have no duration. Their costs are plain sums, which cannot be ranked against rates per second.
         costs.sort_by_key(|(_, report, _)| report.total.measure == Measure::Sum);
         let mut rows: Vec<Row> = Vec::new();
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
-            // The process count describes the service, not the function, so set it to 1 to keep it out of the row.
+            // Set `processes` to 1, so that `qualify_row` does not add the number of processes. That number describes the service and not
+            // the function.
             qualify_row(&mut row.json, &Reading { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }

@@ -49,8 +49,8 @@ impl ToolCall for ExploreFlameGraph {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
         };
-        // If a function is given, it is listed as the first level. The root of the whole graph is not a function, and
-        // is not listed.
+        // The depth of the first listed frame. If a function is given, it is the root and is listed. The root of the whole graph is not a
+        // function, so it is skipped.
         let first = usize::from(found.is_none());
         let levels = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = ReadingsRequest {
@@ -103,7 +103,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Lists `levels` levels, of which the one at depth `first` is not indented. Frames below `percent_min` of the root are omitted.
+    /// Lists `levels` levels of the call tree, starting without indentation at depth `first`. Frames that cost less than `percent_min`
+    /// percent of the root are omitted.
     pub(super) fn from_tree(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
         let last = first + levels - 1;
         let frames = frames_within(tree, last, percent_min / 100.0);

@@ -100,7 +100,7 @@ impl LabelValues {
             let value = group.labels.get(label).map_or("", String::as_str);
             let of = &group.reading;
             let name = if value.is_empty() { "(without this label)".to_owned() } else { quote(value) };
-            // The averages of different processes do not add up to the total, so they get no share.
+            // Show a percentage only for rates and sums. Averages, such as memory in use per process, do not add up to the total.
             let share =
                 if of.measure == Measure::Average { String::new() } else { format!(", {}", percent(group.share, 1.0)) };
             let mut json = json!({

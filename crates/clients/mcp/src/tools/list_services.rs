@@ -39,13 +39,14 @@ pub(super) struct ListServices {
 /// The profile types of each service, by service name.
 type ServiceTypes = BTreeMap<String, Vec<String>>;
 
-/// The services that are ranked by one kind of measurement. Values of different kinds cannot be compared.
+/// A list of services that are ranked by the same measurement, such as CPU time. Each measurement needs its own list, because their values
+/// cannot be compared.
 struct Ranking<'a> {
     profiles: Profiles,
     services: Vec<&'a str>,
 }
 
-/// The costs of a ranking's services.
+/// The costs of the services in one ranked list, in the requested time range and in the one before it.
 struct Costs {
     now: Report,
     /// The costs in the preceding period of the same length. A failure here does not fail the tool call.
@@ -129,7 +130,8 @@ async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes
     if types.is_empty() { Err(explain_empty(all, context).await) } else { Ok(types) }
 }
 
-/// Returns at least one ranking. If no type is wanted, each service is ranked by the most common kind that it has, usually CPU time.
+/// Divides the services into ranked lists, one per measurement, and returns at least one list. If `wanted` names no profile type, each
+/// service is ranked by the most common measurement that it has, usually CPU time.
 fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result<Vec<Ranking<'a>>, ToolError> {
     let mut stored: Vec<String> = types.values().flatten().cloned().collect();
     stored.sort();
@@ -138,7 +140,7 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     if !wanted.trim().is_empty() {
         names = vec![wanted.to_owned()];
     } else if with_types(all.clone(), "cpu", &stored).is_ok() {
-        // If CPU time is stored only as samples, it is not first in the list of kinds.
+        // Try CPU time first. `list_kinds` does not put it first if it is stored only as sample counts.
         names.insert(0, "cpu".to_owned());
     }
     let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();
@@ -160,8 +162,8 @@ async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, To
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
-    // If the server shortened the earlier range, treat its costs as unknown. A service that is missing from it may
-    // still have existed.
+    // If the server shortened the earlier time range because of a limit, treat the earlier costs as unknown. A service without profiles in
+    // the shortened range may still have run before it.
     let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
         Some(cut) => Err(ToolError(cut.text.clone())),
         None => Ok(report),
@@ -185,7 +187,8 @@ fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option
     let mut groups = costs.before.iter().flat_map(|report| &report.groups);
     let before = groups.find(|group| group.labels.get(SERVICE_NAME).map_or("", String::as_str) == name);
     let before = before.map(|group| &group.reading);
-    // A rate cannot be compared with the sum of profiles that have no duration.
+    // Compare only values of the same kind. For example, a rate per second cannot be compared with a plain sum, which profiles without a
+    // duration give.
     let comparable = before.filter(|before| before.measure == now.measure);
     let change = match (comparable, before) {
         (Some(before), _) if before.value > 0.0 => format!("{:+.0} %", (now.value / before.value - 1.0) * 100.0),

@@ -8,7 +8,8 @@ use sysinfo::{MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessesToUp
 
 use super::usage::Usage;
 
-/// Shared by all measurements, because each new `System` takes a reference to a port of the kernel.
+/// One instance is shared by all measurements, because each new `System` takes another reference to a Mach port (a kernel resource of
+/// macOS).
 static SYSTEM: LazyLock<Option<Mutex<System>>> = LazyLock::new(|| System::new().ok().map(Mutex::new));
 
 /// The machine's memory. `None` if the system does not report it.

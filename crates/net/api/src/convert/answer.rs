@@ -1,4 +1,5 @@
-//! Converts partial answers to and from `flamelake.query.v1`, and splits them into chunks for streaming between roles.
+//! Converts the query result of one ingester or store-gateway (a partial answer) to and from the protobuf messages of `flamelake.query.v1`.
+//! It also splits the result into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDots;
@@ -37,7 +38,8 @@ pub struct AnswerAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// The query's demand. It holds the call tries that the caller has cached, which the answer may refer to by id instead of sending them.
+    /// The tree nodes that the query asked for. This also holds the call tries (trees of call paths without costs) that the caller has
+    /// cached. The answer may refer to those by ID instead of sending them.
     demand: Demand,
 }
 
@@ -55,7 +57,7 @@ impl AnswerAssembler {
         }
         if self.data.len() + chunk.data.len() > self.bytes_max {
             return Err(StatusError::resource_exhausted(format!(
-                "a partial answer is larger than {} bytes (rpc.message-bytes-max): query a shorter time range or fewer series",
+                "the query result from another process is larger than {} bytes (rpc.message-bytes-max): query a shorter time range or fewer series",
                 self.bytes_max
             )));
         }
@@ -64,8 +66,8 @@ impl AnswerAssembler {
         Ok(())
     }
 
-    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded,
-    /// whereas a call trie only doubles in size.
+    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded. A
+    /// call trie (a tree of call paths without costs) only doubles in size.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }

@@ -101,7 +101,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
         };
         if count == 0 || !process.groups.iter().all(fits) {
             return Err(StatusError::internal(
-                "the query result from another process is malformed: its sums refer to pushes that it does not list",
+                "the query result from another process is malformed: it has totals for pushes that are missing from its list of pushes",
             ));
         }
         let summary = |summary: process_coverage::Burst| PushSummary {

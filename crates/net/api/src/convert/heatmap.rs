@@ -1,4 +1,4 @@
-//! Converts the dots of heatmaps to and from their columnar form in `flamelake.query.v1`.
+//! Converts the dots of a heatmap, each of which is one profile or span, to and from their columnar form in `flamelake.query.v1`.
 
 use std::collections::HashMap;
 
@@ -31,7 +31,8 @@ impl From<HeatmapDots> for v1::HeatmapDots {
     }
 }
 
-/// Dictionary-encodes the labels. Returns one index per dot, and the distinct label sets that the indexes refer to.
+/// Dictionary-encodes the labels of a heatmap's dots (profiles or spans). Returns one index per dot, and the distinct label sets that the
+/// indexes refer to.
 fn label_columns(dots: &[Dot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
     let mut numbers = HashMap::<&Labels, u32>::new();
     let mut sets = Vec::new();

@@ -1,4 +1,5 @@
-//! Converts the heaviest nodes of a tree (`LocalTopK`), and the request for them (`Demand`), to and from `flamelake.query.v1`.
+//! Converts two types to and from the protobuf messages of `flamelake.query.v1`. `LocalTopK` holds the costliest call tree nodes that one
+//! process has found, and `Demand` is the querier's request for such nodes.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ impl From<&LocalTopK> for v1::Treetop {
     fn from(top: &LocalTopK) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
-        // Send an all-zero column as empty. `rests` is all zeros for a complete tree, and `values` is too for a plain list of paths.
+        // Send a column as an empty list if it is all zeros. `rests`, the cost of each node's omitted children, is all zeros for a complete
+        // tree. `values` is all zeros too if only call paths are sent.
         let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),

@@ -1,4 +1,4 @@
-//! Converts the queries that roles send to each other to and from `flamelake.query.v1`.
+//! Converts the queries that server processes send to each other to and from the protobuf messages of `flamelake.query.v1`.
 
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ impl From<&PartialQuery> for v1::PartialQuery {
             }
             PartialQuery::Tree { filter, .. } => (Some(filter), Kind::Tree(kind::Tree::default())),
             PartialQuery::TreeSet { filter, demand, .. } => {
-                // Omit the demand if all nodes are requested, because older releases answer faster without one.
+                // `demand` says which tree nodes the querier wants. Omit it if it wants all nodes, because older releases answer faster
+                // without it.
                 let is_all = demand.heaviest == usize::MAX && demand.whole.is_some();
                 let whole = demand.whole.as_ref().map(Into::into);
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
@@ -191,7 +192,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
 }
 
 fn check_step(step_ms: i64) -> Result<(), StatusError> {
-    if step_ms < 1 { Err(StatusError::invalid_argument("step_ms must be at least 1")) } else { Ok(()) }
+    if step_ms < 1 { Err(StatusError::invalid_argument("the query from another process is invalid: step_ms must be at least 1")) } else { Ok(()) }
 }
 
 fn missing(what: &str) -> StatusError {
@@ -335,7 +336,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
     }
 }
 
-/// Parses the tenant id in a request from another role.
+/// Parses the tenant ID in a request from another server process.
 pub fn tenant(text: &str) -> Result<TenantId, StatusError> {
     TenantId::parse(text).map_err(|error| StatusError::from_coded(&error))
 }

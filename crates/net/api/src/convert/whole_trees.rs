@@ -1,4 +1,5 @@
-//! Converts whole trees on call tries, and the offer to accept them, to and from `flamelake.query.v1`.
+//! Converts complete call trees to and from `flamelake.query.v1`, and also the querier's conditions for accepting them. Each tree is sent
+//! as a call trie (its call paths without costs) and a list of costs.
 
 use std::sync::Arc;
 
@@ -23,7 +24,8 @@ impl From<partial_query::WholeTrees> for WholeTrees {
     }
 }
 
-/// Encodes trees for a querier. A call trie that the querier has already is replaced by its id.
+/// Encodes call trees for a querier, each as a call trie (its call paths without costs) and a list of costs. If the querier has cached a
+/// trie, only the trie's ID is sent.
 pub(super) fn encode_trees(trees: &[SourceTree], known: &KnownTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
@@ -33,7 +35,8 @@ fn encode_tree(tree: &SourceTree, known: &KnownTries) -> v1::TrieValues {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
     };
-    // Small numbers have short varints. So values are divided by their common divisor, and each node is sent as its distance from the last.
+    // Make the numbers small, because small varints are shorter. Values are divided by their common divisor, and each node ID is sent as
+    // the difference from the previous ID.
     let unit = ExactDivisor::new(common_divisor(tree.self_values()));
     let values = Vec::from_iter(tree.self_values().map(|value| unit.divide(value)));
     let mut node_distances = Vec::with_capacity(values.len());
@@ -45,7 +48,7 @@ fn encode_tree(tree: &SourceTree, known: &KnownTries) -> v1::TrieValues {
     v1::TrieValues { trie: Some(trie), node_distances, values, unit: unit.get() }
 }
 
-/// Decodes the trees that a member has sent in answer to `demand`.
+/// Decodes the call trees that another server process has sent. `demand` is the request for tree nodes that they answer.
 pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Result<TreeSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
     let mut trees = TreeSet::new(demand);
@@ -56,7 +59,7 @@ pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Resul
 }
 
 fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTree, StatusError> {
-    let malformed = || StatusError::internal("a partial tree is malformed");
+    let malformed = || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
     let trie = match sent.trie.ok_or_else(malformed)? {
         Trie::Known(id) => Arc::clone(known.get(TrieId(bytes16(&id)?)).ok_or_else(malformed)?),
@@ -76,7 +79,8 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTr
     Ok(if is_known { tree.with_cache_entry(Arc::<KnownTries>::clone(known)) } else { tree })
 }
 
-/// Adds up the distances to node ids. Returns `None` if a node is the root, is listed twice, or is not in the call trie.
+/// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below
+/// `node_count`.
 fn distances_to_nodes(mut distances: Vec<u32>, node_count: usize) -> Option<Vec<u32>> {
     let mut node = 0_u32;
     for distance in &mut distances {

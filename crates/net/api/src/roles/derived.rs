@@ -1,4 +1,4 @@
-//! Data that a service derives from profiles and stores in the bucket. A delete must remove it too.
+//! Data that the server computes from profiles and stores in the bucket. Deleting the profiles must remove this data too.
 
 use std::fmt::Debug;
 
@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange};
 
-/// A block of individual profiles from which a delete, retention or the conversion to hourly sums may remove profiles.
+/// A stored block from which profiles may be about to be removed. The cause is a delete, retention, or the replacement of old profiles by
+/// one sum per hour.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockUnderRemoval {
     /// The block's ULID.

@@ -13,7 +13,7 @@ use flamelake_pprof::frame::Frame;
 
 use super::member::Member;
 
-/// Profile frames of one tenant that are to be made durable.
+/// A request that an ingester durably store profiles of one tenant. Each profile is a frame: one normalised profile of one service.
 #[derive(Clone, Debug)]
 pub struct AppendRequest {
     /// The tenant that owns all of the frames.
@@ -22,43 +22,45 @@ pub struct AppendRequest {
     pub frames: Vec<AppendFrame>,
 }
 
-/// One profile frame of an [`AppendRequest`]. Only `encoded` is sent to another process.
+/// One frame (a normalised profile of one service) in an [`AppendRequest`]. Only `encoded` is sent to another process.
 #[derive(Clone, Debug)]
 pub struct AppendFrame {
     /// The output of [`Frame::encode`].
     pub encoded: Bytes,
-    /// Chooses the shard if the frame's service is spread over several ingesters.
+    /// Decides which ingester gets this profile if its service is spread over several ingesters.
     pub shard_key: u64,
     /// The decoded frame, if available, so that an ingester in the same process need not decode it again.
     pub decoded: Option<Arc<Frame>>,
 }
 
 impl AppendRequest {
-    /// A request of encoded frames that all go to the first shard of their service.
+    /// Creates a request from encoded profiles. All get the shard key 0, so they are not spread over several ingesters.
     pub fn new(tenant: TenantId, frames: Vec<Bytes>) -> Self {
         let frames = frames.into_iter().map(|encoded| AppendFrame { encoded, shard_key: 0, decoded: None }).collect();
         Self { tenant, frames }
     }
 }
 
-/// How far a tenant's committed blocks cover one log: all rows with `seq <= through` are in blocks.
+/// The position up to which a tenant's data in one write-ahead log is also stored in committed blocks. All rows with `seq <= through` are
+/// in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Watermark {
     /// The id of the log, as `<ingester>/<epoch>`.
     pub log: String,
-    /// The sequence number of the last covered segment.
+    /// The sequence number of the last log segment (a group of pushes written together) whose rows are in blocks.
     pub through: u64,
 }
 
-/// A query to an ingester, which answers it from exactly the rows above the watermarks.
+/// A query to an ingester. The ingester reads exactly the rows that are not yet in blocks according to `watermarks`, so no row is counted
+/// twice.
 #[derive(Clone, Debug)]
 pub struct IngesterQuery {
     /// The tenant whose data is read.
     pub tenant: TenantId,
-    /// The catalog version from which the watermarks were taken.
+    /// The version of the tenant's catalog (its list of blocks) from which `watermarks` were taken.
     pub catalog_version: u64,
-    /// The watermarks of that version, at least those of the logs that are read.
-    /// A log without a watermark has no rows in blocks.
+    /// For each write-ahead log, the last position that is stored in blocks as of `catalog_version`. At least the logs that the query reads
+    /// are included. A log without an entry has no rows in blocks.
     pub watermarks: Vec<Watermark>,
     /// What to compute from the rows.
     pub query: PartialQuery,
@@ -67,35 +69,36 @@ pub struct IngesterQuery {
 /// The write path of an ingester.
 #[async_trait]
 pub trait IngesterAppendApi: Send + Sync {
-    /// Returns once every frame is durable and visible to queries, with one outcome per frame: frames succeed or fail individually.
-    /// After `resource_exhausted` or `failed_precondition` the frame is certainly not stored, so another ingester may take it. After
-    /// any other error it may be stored.
+    /// Stores the request's profiles, and returns once they are durable and visible to queries. Each profile succeeds or fails
+    /// individually. After `resource_exhausted` or `failed_precondition`, the profile is certainly not stored, so it may be sent to another
+    /// ingester. After any other error, it may have been stored.
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError>;
 }
 
 /// Reads the rows that are not in blocks yet.
 #[async_trait]
 pub trait IngesterQueryApi: Send + Sync {
-    /// Fails with `failed_precondition` if the catalog version is too old, for example because rows above its watermarks have left the
-    /// head. The caller then plans again with a newer version.
+    /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request's catalog (list of blocks) is too old, for
+    /// example because needed rows have since moved from memory into blocks. The caller then retries with a newer catalog.
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
-    /// Answers in place of the ingester `missing`, from its log in the bucket. Fails with `failed_precondition` as `query` does, and
-    /// also if the watermarks of that log have moved.
+    /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Fails with
+    /// `failed_precondition` as `query` does, and also if the watermarks of that log (its last positions stored in blocks) have moved.
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
 }
 
 /// Moves an ingester's rows into blocks on request.
 #[async_trait]
 pub trait IngesterAdminApi: Send + Sync {
-    /// Writes the in-memory rows (the head) of one tenant, or of all tenants, into blocks and commits them. For a single tenant, it also
-    /// restores the ingester's open marks in the tenant's catalog if they were lost.
+    /// Writes the in-memory rows of one tenant, or of all tenants, into blocks and commits them. For a single tenant, it also restores this
+    /// ingester's open marks if they were lost. An open mark is an entry in the tenant's catalog that tells queries that the ingester holds
+    /// rows of the tenant.
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
     /// Flushes all tenants and deletes the parts of the write-ahead log that blocks now cover. Fails if the log still holds data that was
     /// acknowledged before the call.
     async fn purge_log(&self) -> Result<(), StatusError>;
 }
 
-/// A whole ingester, for the code that builds, wraps or serves one.
+/// All three APIs of an ingester together: append, query and admin. It is for code that builds, wraps or serves an ingester.
 pub trait IngesterApi: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi {}
 
 impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for T {}
@@ -103,8 +106,9 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 /// The ingesters that accept pushes, according to the ring at this moment.
 #[async_trait]
 pub trait AppendTargets: Send + Sync {
-    /// Returns up to `count` ingesters for a service whose tenant is spread over `tenant_shards` ingesters. The service's owner comes
-    /// first, then the tenant's other ingesters, then their neighbours on the ring. Empty if no ingester accepts pushes.
+    /// Returns up to `count` ingesters to which a service's profiles can be sent, in order of preference. The ingester that is assigned to
+    /// the service comes first. The rest of the tenant's `tenant_shards` ingesters follow, and then their neighbours on the hash ring.
+    /// Empty if no ingester accepts pushes.
     fn for_service(
         &self,
         tenant: &TenantId,
@@ -112,8 +116,9 @@ pub trait AppendTargets: Send + Sync {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Member<dyn IngesterAppendApi>>;
-    /// Returns the number of ingesters over which all distributors spread a service, or the whole tenant if `service` is `None`, for a
-    /// profile with the timestamp `time_ns`. `needed` is the number that this distributor's own traffic requires.
+    /// Returns the number of ingesters over which a service is spread, as agreed by all distributors for profiles with the timestamp
+    /// `time_ns`. If `service` is `None`, the number is for the whole tenant. `needed` is the number that this distributor's own traffic
+    /// requires.
     fn agree_on_shards(&self, _tenant: &TenantId, _service: Option<&str>, needed: usize, _time_ns: i64) -> usize {
         needed
     }
@@ -121,15 +126,17 @@ pub trait AppendTargets: Send + Sync {
     async fn wait_until_writable(&self) {}
 }
 
-/// All ingesters that may hold rows that are not in blocks yet, at one epoch of the ring. This includes dead ingesters.
+/// All ingesters that may hold rows that are not in blocks yet, including dead ingesters. It is a snapshot of the ring (the list of cluster
+/// members) at one version, `epoch`.
 #[derive(Clone, Debug)]
 pub struct IngesterSet {
     /// Increases with every change of membership. It is 0 if the server runs without a ring.
     pub epoch: u64,
-    /// The ingesters. A complete query result requires a response from each of them, except possibly those in `marking`.
+    /// The ingesters. A complete query result requires a response from each of them. The exception is an ingester in `marking` that holds
+    /// no rows of the tenant.
     pub members: Vec<Member<dyn IngesterQueryApi>>,
-    /// The names of the ingesters that record in a tenant's catalog (with an open mark) whenever they hold its rows. A query can skip such
-    /// an ingester if the catalog has no open mark for it.
+    /// The names of the ingesters that announce which tenants they hold rows of. They do so with an entry, called an open mark, in the
+    /// tenant's catalog (its list of blocks). A query can skip such an ingester if the catalog has no open mark for it.
     pub marking: BTreeSet<String>,
 }
 
@@ -138,10 +145,11 @@ pub struct IngesterSet {
 pub trait QueryTargets: Send + Sync {
     /// Returns the current set of ingesters.
     fn all(&self) -> IngesterSet;
-    /// Waits until this process's view of the ring has reached `epoch`, which another process has reported. Fails with `unavailable` if
-    /// that does not happen in time.
+    /// Waits until this process's copy of the ring (the list of cluster members) has reached the version `epoch`, which another process has
+    /// reported. Fails with `unavailable` if that does not happen in time.
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError>;
-    /// Waits until the ring is newer than `epoch`. Never returns if the server runs without a ring.
+    /// Waits until the ring (the list of cluster members) has a newer version than `epoch`. Never returns if the server runs without a
+    /// ring.
     async fn changed(&self, _epoch: u64) {
         std::future::pending().await
     }
@@ -159,11 +167,12 @@ pub trait QueryTargets: Send + Sync {
     }
 }
 
-/// The ingesters that a delete must flush and purge.
+/// Finds the ingesters that take part in deleting profiles. Each must write its in-memory rows into blocks and then delete its write-ahead
+/// log.
 #[async_trait]
 pub trait AdminTargets: Send + Sync {
-    /// Refreshes the list of ingesters, even without etcd, so that it includes every ingester that has acknowledged a push so far. The
-    /// error names an ingester that did not respond.
+    /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd
+    /// is unavailable. The error names an ingester that did not respond.
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! Broadcast requests to cluster members for state that each keeps in memory. These requests are rare and small, so they are encoded as
-//! JSON.
+//! Requests that are broadcast to the processes of a cluster, to collect state that each keeps in memory. These requests are rare and
+//! small, so they are encoded as JSON.
 
 use async_trait::async_trait;
 use flamelake_model::StatusError;
@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 /// The subject of a broadcast request, which determines the members that receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// The directory of tenants and tokens, and usage counts. Sent to all members.
+    /// The list of tenants and tokens that the admin API manages, and the usage counters. Sent to all processes.
     Admin = 1,
-    /// Refused pushes, costs and label cardinality. Sent to distributors.
+    /// Statistics about pushes: which were refused, their costs, and the cardinality of their labels. Sent to distributors.
     Pushes = 2,
     /// The stored size of each tenant. Sent to compactors.
     StoredBytes = 3,
@@ -24,7 +24,7 @@ pub trait InquiryHandler: Send + Sync {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError>;
 }
 
-/// Broadcasts a request to the handlers of all healthy members, including this process.
+/// Broadcasts a request to all healthy processes of the cluster, including this one.
 #[async_trait]
 pub trait Inquiries: Send + Sync {
     /// Sends a JSON request and returns each member's name and response. A member that runs an older release fails with `unimplemented`.
@@ -43,12 +43,12 @@ impl dyn Inquiries {
     }
 }
 
-/// Encodes a request or an answer.
+/// Encodes a broadcast request, or a response to one, as JSON.
 pub fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("strings, numbers and lists always serialise")
 }
 
-/// Decodes a request or an answer.
+/// Decodes a broadcast request, or a response to one, from JSON.
 pub fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
     serde_json::from_slice(json).map_err(|error| {
         StatusError::unimplemented(format!(

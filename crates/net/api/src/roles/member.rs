@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-/// One process of a role, under the name it has in the ring.
+/// A handle for calling one process of the cluster, such as an ingester, together with that process's name.
 pub struct Member<T: ?Sized> {
     /// The instance id of the process.
     pub name: String,

@@ -1,4 +1,5 @@
-//! Counts the work that one role of this process has done for each tenant and service, today and yesterday (docs/design/admin.md#usage).
+//! Counts the usage, such as pushes and queries, of each tenant and service for today and yesterday (docs/design/admin.md#usage). Each
+//! component of this process, such as the distributor, counts separately.
 
 use std::collections::BTreeMap;
 
@@ -11,22 +12,27 @@ use serde::{Deserialize, Serialize};
 pub const SERVICES_MAX: usize = 10_000;
 /// The service name under which a tenant's services beyond [`SERVICES_MAX`] are counted.
 pub const OTHER_SERVICES: &str = "other";
-/// Limits the memory of one day's counts. From this many entries on, each tenant gets only [`SERVICES_RESERVED`] named services. From 1.5
-/// times as many, new services are counted as [`OTHER_SERVICES`]. From twice as many, new tenants are not counted.
+/// Limits the memory of one day's usage counters. An entry is one pair of tenant and service.
+///
+/// - From this many entries on, only [`SERVICES_RESERVED`] services per tenant are counted by name.
+/// - From 1.5 times as many, new services are counted as [`OTHER_SERVICES`].
+/// - From twice as many, new tenants are not counted.
 const ENTRIES_MAX: usize = 50_000;
 /// The number of services per tenant that are still counted by name after the day has reached [`ENTRIES_MAX`] entries.
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
-/// The work of one day, by [`TenantLife`] and service.
+/// The usage counters of one day, by tenant and service. The tenant key is a [`TenantLife`], such as `acme@1`, so that a recreated tenant
+/// is counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, Work>>);
 
 impl DailyUsage {
-    /// Adds the counts of `other`, either for all tenants or only for `tenant`, including its other lives (keys of the form `name@…`).
+    /// Adds the counters of `other`, for all tenants or only for `tenant`. That includes tenants that were recreated under the same name,
+    /// whose keys have the form `name@…`.
     pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
-        // `A` follows `@`, so the range has exactly the keys that begin with `name@`.
+        // In ASCII, `A` comes right after `@`. So this range has exactly the keys that begin with `name@`.
         let later = tenant.into_iter().flat_map(|tenant| other.0.range(format!("{tenant}@")..format!("{tenant}A")));
         for (tenant, services) in other.0.iter().take_while(|_| tenant.is_none()).chain(first).chain(later) {
             let own = self.0.entry(tenant.clone()).or_default();
@@ -45,7 +51,8 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Creates an empty meter. `lives` maps each tenant name to its current life, so that a recreated tenant is counted separately.
+    /// Creates empty usage counters. `lives` tells which incarnation of each tenant name is current, so that a removed and recreated tenant
+    /// is counted separately.
     pub fn new(lives: TenantLives) -> Self {
         Self { lives, days: Mutex::default(), stored_bytes: Mutex::default() }
     }
@@ -74,7 +81,7 @@ impl Meter {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
-    /// Adds the work of one tenant, or of all, to `days`.
+    /// Adds these usage counters to `days`, for one tenant or, if `tenant` is `None`, for all.
     pub fn add_to(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
         self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
     }

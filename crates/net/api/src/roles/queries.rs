@@ -61,8 +61,8 @@ pub struct EmptyRangeQuery {
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
     pub end_ms: i64,
-    /// If true, the latest catalog is read from the bucket. If false, a cached catalog is used, which saves a request but may miss new
-    /// blocks.
+    /// If true, the tenant's latest list of blocks (its catalog) is read from the bucket. If false, a cached list is used, which saves a
+    /// request but may miss new blocks.
     pub is_confirmed: bool,
 }
 
@@ -87,8 +87,8 @@ pub enum Urgency {
     Background,
 }
 
-/// Runs queries with exact results, for services that analyse profiles themselves. The caller must keep time ranges within the retention
-/// period.
+/// Runs queries with exact results, for the server components that analyse profiles themselves. The caller must keep time ranges within the
+/// retention period.
 #[async_trait]
 pub trait ProfileReads: WindowTotals {
     /// Returns the merged result of a query. It fails if any data could not be read.
@@ -99,8 +99,8 @@ pub trait ProfileReads: WindowTotals {
         urgency: Urgency,
     ) -> Result<PartialResult, StatusError>;
 
-    /// Returns when each process pushed profiles, in time buckets of `cell_ms`. Also returns the sample labels, which vary within a push
-    /// and so do not identify a process.
+    /// Returns when each profiled process pushed profiles, in time buckets of `cell_ms` milliseconds. Also returns the labels that are set
+    /// on single samples. These vary within a push, so they do not identify a process.
     async fn read_pushes(
         &self,
         tenant: &TenantId,

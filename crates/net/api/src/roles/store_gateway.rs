@@ -11,7 +11,8 @@ use super::member::Member;
 pub struct StoreGatewayQuery {
     /// The tenant whose data is read.
     pub tenant: TenantId,
-    /// The ULIDs of the blocks to read, as text. They are live in the catalog version of the plan.
+    /// The ULIDs of the blocks to read, as text. They come from the version of the tenant's catalog (its list of blocks) with which the
+    /// querier planned the query.
     pub blocks: Vec<String>,
     /// If true, a block with a missing file counts as damaged and is excluded from the answer. If false, the query fails, because the rows
     /// may have moved to another block.
@@ -23,15 +24,17 @@ pub struct StoreGatewayQuery {
 /// Reads the rows of committed blocks.
 #[async_trait]
 pub trait StoreGatewayApi: Send + Sync {
-    /// Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing and `exclude_missing` is false, the
-    /// query fails with `not_found` and names the block. The caller then plans again.
+    /// Answers a query from the given blocks. Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing
+    /// and `exclude_missing` is false, the query fails with `not_found` and names the block. The caller then chooses the blocks again and
+    /// retries.
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError>;
 }
 
 /// The store-gateways of a cluster, according to the ring at this moment.
 #[async_trait]
 pub trait StoreGateways: Send + Sync {
-    /// Returns the store-gateways that can serve a block, starting with its owner. Empty if the ring has no store-gateway.
+    /// Returns the store-gateways that can serve a block, starting with the one to which the block is assigned. Empty if the cluster has no
+    /// store-gateway.
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>>;
     /// Returns once some store-gateway is available, or after a few seconds without one.
     async fn wait_until_readable(&self) {}

@@ -55,8 +55,8 @@ impl Claims {
         shorten(name.unwrap_or_default())
     }
 
-    /// Whether the userinfo endpoint may add something that decides about the groups. Many providers return the groups only there, and some
-    /// also `email_verified`.
+    /// Whether the provider's userinfo endpoint must be queried before the person's groups are known. Many providers return the groups
+    /// claim only there. Some also return `email_verified` only there, which matters if a group name is the person's email address.
     pub(super) fn is_incomplete(&self, claim: &str) -> bool {
         match find(&self.0, claim) {
             None => !self.is_overage(claim),
@@ -72,7 +72,8 @@ impl Claims {
         if sent.is_empty() {
             return Err(self.explain_absence(claim));
         }
-        // At many providers, people can enter any address. It can also arrive in another claim than `email`, such as the user name.
+        // Ignore a group that equals the person's unverified email address, because many providers let people enter any address. This
+        // applies to any configured claim, since the address can also appear as the user name, for example.
         let (unverified, sent): (Vec<&str>, Vec<&str>) =
             sent.into_iter().partition(|group| self.is_address(group) && self.is_address_unverified());
         let known: Vec<String> = listed.iter().filter(|group| sent.contains(&group.as_str())).cloned().collect();
@@ -115,8 +116,8 @@ impl Claims {
         }
     }
 
-    /// Whether the provider points to another source in place of the claim (OpenID Connect Core, section 5.6.2), or only states that the
-    /// person has groups.
+    /// Whether the provider left out the groups because there are too many ("groups overage"). It then points to another source for the
+    /// claim (OpenID Connect Core, section 5.6.2), or only states that the person has groups.
     fn is_overage(&self, claim: &str) -> bool {
         self.0.get("_claim_names").is_some_and(|names| names.get(claim).is_some())
             || (claim == "groups" && self.0.contains_key("hasgroups"))

@@ -152,9 +152,9 @@ impl Provider {
         form.finish()
     }
 
-    /// Verifies the token with the keys of `cached`, or else with the provider's current ones.
+    /// Verifies the ID token with the provider's signing keys in `cached`. If that fails, it fetches the current keys and tries again.
     ///
-    /// Fetching them needs no rate limit: the token comes from the provider itself, in exchange for a code that is valid once.
+    /// Fetching the keys needs no rate limit: the token comes from the provider itself, in exchange for a code that is valid once.
     async fn verify_id_token(
         &self,
         cached: &ProviderInfo,

@@ -40,7 +40,7 @@ pub(crate) enum Delete {
     Create(Create),
     /// List the newest deletes of the tenant.
     List(List),
-    /// Show one delete, with its receipt once it is done. Ends with exit code 5 if it has kept profiles that can match.
+    /// Show one delete, with its receipt (final report) once it is done. Ends with exit code 5 if profiles that may match are still stored.
     Show(Show),
 }
 
@@ -68,7 +68,8 @@ pub(crate) struct Create {
     /// Delete without asking. A script needs this flag to delete all services.
     #[arg(long, short = 'y')]
     yes: bool,
-    /// Wait for the receipt, which takes about catalog.delete-delay. If you stop this command, the delete continues.
+    /// Wait until the delete is done, which takes about as long as the server's catalog.delete-delay. If you stop this command, the delete
+    /// continues.
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -93,8 +94,8 @@ fn parse_status(text: &str) -> anyhow::Result<DeleteStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
-/// Returns the description of the profiles that a delete could not remove. Receipts from release 0.2.0 have it only in
-/// the text field `kept`.
+/// Returns the server's explanation of which profiles a delete could not remove. Release 0.2.0 reports this only in the text field `kept`
+/// of the receipt, which is the delete's final report.
 fn kept_profiles(status: &DeleteStatus) -> Option<&str> {
     let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
     status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
@@ -189,7 +190,7 @@ impl Create {
     }
 }
 
-/// Polls a delete until it has a receipt, and returns the server's final description of it.
+/// Polls the status of a delete until the delete is done, and returns the body of the server's last response.
 async fn wait_until_done(client: &Client, target: &Target, created: &str) -> anyhow::Result<String> {
     let clock = SystemClock::shared();
     let mut row = parse_status(created)?;

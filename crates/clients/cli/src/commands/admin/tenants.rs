@@ -59,7 +59,7 @@ enum Command {
     Set(Settings),
     /// Refuse the pushes and queries of a tenant. Its data stays.
     Suspend(Named),
-    /// Undo a removal within its grace period, or else end a suspension.
+    /// Undo the removal of a tenant during its grace period. If it is not being removed, end its suspension.
     Resume(Named),
     /// Refuse the requests of a tenant now, and erase all its data after a grace period.
     Remove(Remove),
@@ -90,13 +90,13 @@ struct Settings {
 struct Remove {
     /// ID of the tenant.
     name: String,
-    /// How long from now the removal can be undone. Default: 7d, or the time that an earlier removal has left.
+    /// How long from now the removal can be undone. Default: 7d, or the remaining grace period if the tenant is already being removed.
     #[arg(long, value_parser = parse_grace)]
     grace: Option<Duration>,
     /// Accept a grace period of less than an hour, or one that ends before that of an earlier removal.
     #[arg(long, short = 'y')]
     yes: bool,
-    /// Wait for the receipt. If you stop this command, the removal continues.
+    /// Wait until the tenant's data is erased. If you stop this command, the removal continues.
     #[arg(long)]
     wait: bool,
 }
@@ -196,7 +196,7 @@ impl Remove {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
         let mut failures = 0;
         while self.wait && Tenant::deserialize(&tenant)?.row.state != TenantState::Removed {
-            Tenant::deserialize(&tenant)?.row.removal.context("another operator has undone the removal")?;
+            Tenant::deserialize(&tenant)?.row.removal.context("the tenant was not removed: another operator has undone the removal")?;
             SystemClock::shared().sleep(backoff.next_pause()).await;
             match api.get(&path, &[]).await {
                 // The server may be restarting.

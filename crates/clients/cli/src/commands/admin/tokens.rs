@@ -42,7 +42,7 @@ enum Command {
     Revoke {
         /// Name of the token.
         name: String,
-        /// Tenant of the token, if several customers have chosen this name. Repeat it for a token of several tenants.
+        /// Tenant of the token, if tokens of several tenants have the same name. Repeat it for a token of several tenants.
         #[arg(long = "for", value_name = "TENANT")]
         tenants: Vec<String>,
     },
@@ -61,7 +61,7 @@ struct Create {
     /// How long the token is valid, or until when: 90d, 2027-06-30. Default: until it is revoked.
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
-    /// Use the token in this file instead of generating one. The command can then be repeated, also with another expiry.
+    /// Use the token in this file instead of generating one. You can then run the command again, for example to change the expiry.
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
 }
@@ -78,8 +78,8 @@ impl Tokens {
                 api.call(Method::DELETE, &["tokens", name], &[("tenants", tenants.as_deref())], None).await?
             }
             Some(Command::Create(create)) => {
-                // Without `--from-file`, a token that already exists is reported as an error below, so the request must
-                // not change its expiry.
+                // Without `--from-file`, this command fails below if the token already exists. `keep` tells the server to leave the expiry
+                // of that existing token unchanged.
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 match answer["token"].as_str() {
@@ -87,7 +87,7 @@ impl Tokens {
                     Some(token) => return print(&format!("{token}\n")),
                     // Fail instead of printing nothing, so that a script does not use the empty output as a token.
                     None => bail!(
-                        "the token {} exists, and was shown only when it was created: choose another name",
+                        "the token {} exists already, and its secret was shown only when it was created: choose another name",
                         create.name
                     ),
                 }

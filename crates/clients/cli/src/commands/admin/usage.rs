@@ -37,7 +37,7 @@ pub(crate) struct Usage {
     /// Break down each tenant's usage by day, by service, or both.
     #[arg(long, value_delimiter = ',', value_parser = ["day", "service"], ignore_case = true)]
     by: Vec<String>,
-    /// Do not count the newest profiles first. Their number is then an estimate.
+    /// Skip the exact count of the newest profiles, which takes time. Their number is then an estimate.
     #[arg(long)]
     quick: bool,
     #[command(flatten)]
@@ -50,7 +50,7 @@ impl Usage {
         let by = self.by.join(",").to_ascii_lowercase();
         let tenant = self.api.target.tenant.as_deref();
         let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
-        // Request the report once before the recount, so that an invalid month fails early.
+        // Request the report before the server is asked to count the newest profiles, so that an invalid month fails early.
         let mut report = api.get(&["usage"], &params).await?;
         let mut counted = Ok(());
         if !self.quick {
@@ -80,7 +80,7 @@ impl Usage {
         // Report a failed recount only after printing the rows, so that one tenant's failure does not block billing for
         // the others.
         counted
-            .context("some rows are estimates, because the newest profiles could not be counted, which --quick skips")
+            .context("some rows are estimates, because the newest profiles could not be counted (--quick skips that count)")
     }
 }
 
@@ -90,7 +90,7 @@ async fn recount(api: &Api, tenant: Option<&str>) -> anyhow::Result<()> {
         listed["tenants"].as_array().into_iter().flatten().filter_map(|row| row["tenant"].as_str()).chain(tenant);
     let count = async |name: &str| {
         let counted = api.call(Method::POST, &["tenants", name, "recount"], &[], None).await;
-        counted.map(drop).with_context(|| format!("count the profiles of tenant {name}"))
+        counted.map(drop).with_context(|| format!("cannot count the profiles of tenant {name}"))
     };
     stream::iter(names).map(count).buffer_unordered(RECOUNTS_AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
 }

@@ -53,8 +53,8 @@ pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Lists the paths where the supplementary file may be. A debug package may be installed, or unpacked in any parent
-/// folder of `file`.
+/// Lists the paths to search for the supplementary debug file that `file` links to. All parent folders of `file` are included, because the
+/// debug package may be installed or just unpacked somewhere.
 fn list_places(file: &Path, link: &SupplementLink) -> Vec<PathBuf> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let mut ends = vec![link.path.trim_start_matches('/').to_owned()];

@@ -1,8 +1,8 @@
 //! The demo's services and their performance problems. Stacks are written root first, and each frame is
 //! `function:line`.
 
-/// A request type of a service: its endpoint, its handler, and the handler's calls with the CPU cores that each uses
-/// per pod. The stacks of one task rise and fall together.
+/// A type of request that a demo service handles, as `(endpoint, handler, calls)`. Each call of the handler has the CPU cores that it uses
+/// per pod. The costs of all these calls rise and fall together.
 pub(super) type Task = (&'static str, &'static str, &'static [(&'static str, Callee, f64)]);
 /// The stacks below a library function, each with its share of the function's cost.
 pub(super) type Callee = &'static [(&'static str, f64)];

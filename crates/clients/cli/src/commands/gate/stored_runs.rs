@@ -30,13 +30,14 @@ const NODES_MAX: usize = 1 << 20;
 pub(super) struct StoredRuns<'a> {
     queries: QueryClient,
     folders: [&'a Path; 2],
-    /// The paths of each build's files below its folder. A file's position is the value of its label `run`.
+    /// The profile files of the old and of the new build, relative to each build's folder. Each file was pushed with its index in this list
+    /// as the label `run`.
     paths: [Vec<String>; 2],
     /// The files that are not profiles.
     skipped: Vec<Skipped>,
 }
 
-/// The stacks of all runs of both builds, in one profile type.
+/// The call trees of the old and of the new build for one profile type. There is one tree per run, which is one profile file.
 pub(super) struct Builds {
     pub(super) runs: [Vec<Run>; 2],
     pub(super) setup: GateSetup,
@@ -67,7 +68,7 @@ impl<'a> StoredRuns<'a> {
         for ((folder, build), paths) in folders.into_iter().zip(BUILDS).zip(&mut paths) {
             let labels = [("service_name", "benchmark"), ("build", build)];
             let sent = Push::send_runs(folder, &labels, kind, target).await;
-            let sent = sent.with_context(|| format!("read the {build} from {}", folder.display()))?;
+            let sent = sent.with_context(|| format!("cannot read the {build} from {}", folder.display()))?;
             ensure!(
                 !sent.runs.is_empty(),
                 Exit::Usage(format!("{} has no profiles in a known format", folder.display()))
@@ -82,18 +83,20 @@ impl<'a> StoredRuns<'a> {
         Ok(Self { queries, folders, paths, skipped })
     }
 
-    /// Returns the name of the measurement to compare. The builds may store it under different types.
+    /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
+    /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = list_kinds(&self.queries.stored_types().await?).pop().context("the files have no samples")?;
+        let kind = list_kinds(&self.queries.stored_types().await?).pop().context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
     }
 
-    /// Reads the stacks of all runs of both builds from the server.
+    /// Reads the call tree of each profile file of both builds from the temporary server. `bound` is the cost increase that `--fail-over`
+    /// allows.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
         let mut setup = GateSetup { bound, ..GateSetup::default() };
         let mut skipped = self.skipped.clone();
         let mut builds: [Vec<Run>; 2] = Default::default();
-        // The position of each run among the files of its build.
+        // For each profile file that is compared, its index among all files of its build. The two lists differ if files are skipped.
         let mut numbers: [Vec<usize>; 2] = Default::default();
         for side in [0, 1] {
             for (number, path) in self.paths[side].iter().enumerate() {
@@ -103,7 +106,7 @@ impl<'a> StoredRuns<'a> {
                     continue;
                 };
                 let has_same_unit = setup.unit.is_empty() || setup.unit == report.unit;
-                ensure!(has_same_unit, "{path} has values in {}, but other files in {}", report.unit, setup.unit);
+                ensure!(has_same_unit, "cannot compare different units: {path} has values in {}, but other files in {}", report.unit, setup.unit);
                 setup.unit.clone_from(&report.unit);
                 setup.profile_type.clone_from(id);
                 setup.is_state = report.total.measure == Measure::Average;
@@ -113,8 +116,8 @@ impl<'a> StoredRuns<'a> {
             }
         }
 
-        // Treat the benchmarked modules as the user's own code. The user's filter terms come last, so that they take
-        // precedence.
+        // Treat the benchmarked modules as the user's own code, as opposed to libraries. The terms of the user's stack filter come last, so
+        // that they take precedence.
         let mut terms = Vec::from_iter(match_tested_modules(&builds[1]).iter().map(|it| write_term("as_own", it)));
         terms.push(write_filter(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
@@ -152,7 +155,7 @@ impl<'a> StoredRuns<'a> {
         Ok(self.queries.client().readings(&request).await?)
     }
 
-    /// Adds the file and line of a function in the new build to its explanation.
+    /// Looks up the source file and line of `function` in the new build, and stores them in `explanation`.
     pub(super) async fn find_place(
         &self,
         profile_type: &str,

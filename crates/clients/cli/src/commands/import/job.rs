@@ -1,4 +1,5 @@
-//! Runs an import: copies each time step of each process as one profile, and records the progress per series.
+//! Runs an import. Time is divided into intervals of length `--step`, and the profiles of one process in one interval are copied as one
+//! merged profile. Progress is recorded per series.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +18,17 @@ use super::progress_file::ProgressFile;
 use super::rhythm::{Arrival, sample_labels, step_of, steps};
 use super::source::{MeasuredStep, RANGE_MAX_MS, Source, has_step};
 
-/// Maximum number of steps that are planned at a time.
+/// Maximum number of time steps (intervals of length `--step`) that the import plans in one batch.
 const STEPS_MAX: usize = 1000;
-/// How far before and after a window to read push times. The duration of a push at the edge is derived from its
-/// neighbours.
+/// How far before and after a batch of time steps the push times are also read. A profile's duration is estimated from the gaps to
+/// neighbouring pushes, so pushes at the batch's edges need neighbours too.
 const MARGIN_MS: i64 = 10 * 60 * 1000;
 
 /// A running import.
 pub(super) struct Job {
     pub(super) source: Source,
-    /// Whether the source server reports durations. If not, they are derived from the times of pushes.
+    /// Whether the source server has `/api/v1/readings`, which reports the durations of profiles. If not, durations are estimated from the
+    /// gaps between pushes.
     pub(super) has_readings: bool,
     pub(super) target: Client,
     pub(super) parallel: usize,
@@ -36,7 +38,7 @@ pub(super) struct Job {
     pub(super) bar: ProgressBar,
 }
 
-/// The series of one process, each with its pushes in and around the current window.
+/// The series of one profiled process. Each comes with its pushes in and around the time range that is currently being copied.
 type ProcessSeries<'a> = Vec<(&'a Unit, &'a [Arrival])>;
 
 impl Job {
@@ -54,7 +56,8 @@ impl Job {
         Ok(stored)
     }
 
-    /// Splits the range into windows that each fit into one request.
+    /// Splits the import's time range into batches of time steps that each fit into one request. Yields the first and last step of each
+    /// batch.
     fn windows(&self) -> impl Iterator<Item = (i64, i64)> + use<> {
         let steps_of_range = usize::try_from(RANGE_MAX_MS / self.step_ms).unwrap_or(STEPS_MAX);
         windows(self.range[0], self.range[1], self.step_ms, steps_of_range.clamp(1, STEPS_MAX))
@@ -73,7 +76,8 @@ impl Job {
             let arrivals = stream::iter(units).map(|unit| self.source.arrivals(unit, around));
             let arrivals: Vec<Vec<Arrival>> = arrivals.buffered(self.parallel).try_collect().await?;
             let series = || units.iter().copied().zip(arrivals.iter().map(Vec::as_slice));
-            // Series that differ only in sample labels come from one process, and are imported as one profile.
+            // Find the sample labels, which are set on single samples and not on a whole process. Series that differ only in such labels
+            // come from one process, and are imported as one profile.
             of_samples.extend(sample_labels(series()));
             let mut processes: BTreeMap<Unit, ProcessSeries<'_>> = BTreeMap::new();
             series().for_each(|series| processes.entry(series.0.without(&of_samples)).or_default().push(series));
@@ -113,8 +117,8 @@ impl Job {
         Ok(stored)
     }
 
-    /// Copies the series of a process that are not yet imported for the step `(at - step, at]`. Empty `units` means
-    /// that the process was idle. Returns the number of series that were stored.
+    /// Copies the time step that ends at `at` for the series `units` of one process, and skips series that already have it. If `units` is
+    /// empty, the process was idle. Returns the number of series that were stored.
     async fn copy_step(
         &self,
         process: &Unit,
@@ -127,7 +131,8 @@ impl Job {
             if self.done.is_done(unit, at) {
                 continue;
             }
-            // An earlier run may have been killed after its push but before it recorded the result, so check the target.
+            // An earlier import may have pushed this time step and been killed before it recorded that. So check whether the target server
+            // already has the profile.
             if self.done.is_begun(unit, at) && has_step(&self.target, unit, at, self.step_ms).await? {
                 self.done.finish(unit, at)?;
             } else {
@@ -144,15 +149,16 @@ impl Job {
         }
         let with_samples = if units.is_empty() { &[] } else { &left[..] };
         let request = self.request(process, with_samples, range, step).await?;
-        // Record the attempt before the push, so that the next run checks the target if this one is killed.
+        // Record the attempt before the push. If this import is killed, the next one then checks whether the profile reached the target
+        // server.
         left.iter().try_for_each(|unit| self.done.begin(unit, at))?;
         self.push(&request).await?;
         left.iter().try_for_each(|unit| self.done.finish(unit, at))?;
         Ok(with_samples.len() as u64)
     }
 
-    /// Builds the push request for one step. Its profile is the sum of the step's pushes, or their average for state
-    /// types such as memory in use.
+    /// Builds the push request for one time step of one process. The profiles in that interval are summed. Snapshot values, such as memory
+    /// in use, are averaged instead.
     async fn request(
         &self,
         process: &Unit,
@@ -169,8 +175,8 @@ impl Job {
         let pushes = step.pushes;
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
-        // Older servers would show the `STATES` label as an ordinary label, so send it only if the type is not already
-        // known to be a state.
+        // The `STATES` label tells the target server that the values are snapshots, like memory in use. Older servers would show it as an
+        // ordinary label, so omit it if the profile type already implies snapshots.
         let is_declared = step.is_state && !is_state(&process.profile_type);
         let labels = process.push_labels().chain(is_declared.then_some((label_name::STATES, "*")));
         Ok(PushRequest { series: vec![push::series(labels, profile.encode_to_vec(), Uuid::new_v4())] })

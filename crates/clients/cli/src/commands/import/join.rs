@@ -1,4 +1,5 @@
-//! Joins the merged profiles of the series of one process into one profile, in which their labels are sample labels again.
+//! Rebuilds one profile of a process from several series. The source server stores a process as one series per combination of sample
+//! labels. Joining the series puts those labels back on the samples.
 
 use std::collections::HashMap;
 
@@ -50,7 +51,7 @@ impl JointProfile {
         labels: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> anyhow::Result<()> {
         let types = merged.sample_type.len();
-        anyhow::ensure!(types <= 1, "a merged profile has {types} sample types instead of one");
+        anyhow::ensure!(types <= 1, "the source server returned a merged profile with {types} sample types instead of one");
         let label: Vec<Label> = labels
             .map(|(name, value)| Label { key: self.intern(name), str: self.intern(value), ..Label::default() })
             .collect();

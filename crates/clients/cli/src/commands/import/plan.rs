@@ -11,7 +11,7 @@ const PROFILE_TYPE: &str = "__profile_type__";
 /// The unit of an import: one series with one profile type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Unit {
-    /// The five-part type ID.
+    /// The full ID of the profile type, such as `process_cpu:cpu:nanoseconds:cpu:nanoseconds`.
     pub(super) profile_type: String,
     /// The labels that do not start with `__`.
     labels: BTreeMap<String, String>,
@@ -26,8 +26,8 @@ impl std::fmt::Display for Unit {
     }
 }
 
-/// Derives the distinct units from a `Series` response. Labels that start with `__` are internal to a server, so series that differ only in
-/// them form one unit.
+/// Lists the series to import, from the label sets in a `Series` response. Labels that start with `__` are internal to a server. Apart from
+/// the profile type they are ignored, so label sets that differ only in them are imported together.
 pub(super) fn units(sets: Vec<Labels>) -> anyhow::Result<Vec<Unit>> {
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut found: BTreeSet<(String, BTreeMap<String, String>)> = BTreeSet::new();
@@ -48,7 +48,8 @@ pub(super) fn units(sets: Vec<Labels>) -> anyhow::Result<Vec<Unit>> {
     Ok(found.into_iter().map(unit).collect())
 }
 
-/// Splits the steps of a range into windows of at most `points_max` points. Yields the first and last point of each window.
+/// Divides a time range into batches of at most `points_max` timestamps that are `step_ms` apart. Yields the first and last timestamp of
+/// each batch.
 pub(super) fn windows(start: i64, end: i64, step_ms: i64, points_max: usize) -> impl Iterator<Item = (i64, i64)> {
     let length = step_ms.saturating_mul(i64::try_from(points_max).unwrap_or(i64::MAX));
     let first = (0..).map(move |number: i64| start.saturating_add(number.saturating_mul(length)));
@@ -79,7 +80,8 @@ impl Unit {
         self.labels.get("service_name").map_or("", String::as_str)
     }
 
-    /// Returns a unit that selects the whole process of this series, by dropping the sample labels in `names`.
+    /// Returns a copy without the labels in `names`. If these are the labels that vary between the samples of a profile, the copy selects
+    /// all series of the same process.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let mut process = self.clone();
         process.labels.retain(|name, _| !names.contains(name));

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::plan::Unit;
 
-/// The record of one step.
+/// One line of the state file. It records that the copying of one time step of one series was started or finished.
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     unit: String,
@@ -22,8 +22,8 @@ struct Line {
     done: bool,
 }
 
-/// The finished steps of one unit, and the step that was started last. Finished steps are a set, because a later run may start at an
-/// earlier time.
+/// The import progress of one series: the finished time steps, and the step that was started last. A single position would not be enough,
+/// because a later import may use an earlier `--from`.
 #[derive(Clone, Debug, Default)]
 struct Progress {
     done: HashSet<i64>,
@@ -66,7 +66,7 @@ impl ProgressFile {
                     .with_context(|| format!("--state {name} was not written by flamelake import"))?;
                 if known != *what {
                     bail!(
-                        "--state {name} belongs to another import ({known}): repeat that one, or specify another file to store the \
+                        "--state {name} belongs to another import ({known}): use the arguments of that import, or specify another file to store the \
                          profiles a second time"
                     );
                 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::plan::Unit;
 
-/// A gap between two pushes is compared with this many gaps on each side.
+/// To detect a pause in profiling, the time between two pushes is compared with this many earlier and this many later gaps.
 const NEIGHBOURS: usize = 8;
-/// The longest gap between two pushes that counts as a profile's duration if there are no other gaps to compare it
-/// with.
+/// If a process pushed only twice, the gap between the two pushes counts as the profile's duration up to this length. A longer gap counts
+/// as a pause in profiling.
 const LONE_GAP_MAX_MS: i64 = 120_000;
 
 /// The profiles of one series at one moment.
@@ -31,13 +31,14 @@ pub(super) struct StepPushes {
     pub(super) profiles: u64,
 }
 
-/// Returns the end of the step `(end - step_ms, end]` that contains a time.
+/// Returns the end of the time step that contains `time_ms`, by rounding up to a multiple of `step_ms`. A step includes its end but not its
+/// start.
 pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
     time_ms + (-time_ms).rem_euclid(step_ms)
 }
 
-/// Returns the names of the sample labels, which are those that differ between two series of the same push. The other
-/// labels identify the process.
+/// Returns the names of the labels that were set on single samples and not on a whole process. The source server splits one push into
+/// several series by these labels. So they are the labels that differ between series with the same push.
 pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
     let mut first_of = HashMap::new();
     let mut names = BTreeSet::new();
@@ -52,7 +53,8 @@ pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arri
     names
 }
 
-/// Sums the pushes of one process by step. It assumes that each profile lasted until the next, except across a pause.
+/// Counts the profiles of one process and adds up their durations, for each interval of `step_ms`. Each profile is assumed to last until
+/// the next push, unless profiling paused in between.
 pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i64) -> BTreeMap<i64, StepPushes> {
     // One push can appear in several series, but must be counted once.
     let mut pushes: BTreeMap<i64, u64> = BTreeMap::new();
@@ -64,7 +66,8 @@ pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i6
     let gaps: Vec<i64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     let mut steps: BTreeMap<i64, StepPushes> = BTreeMap::new();
     for (at, (time_ms, profiles)) in pushes.into_iter().enumerate() {
-        // Before a pause, a profile is taken to last as long as the one before it, or else as the one after it.
+        // A profile's duration is the gap to the next push. If that gap is a pause in profiling, use the previous gap, or else the
+        // following one.
         let candidates = [Some(at), at.checked_sub(1), Some(at + 1)];
         let duration_ms = candidates.into_iter().flatten().find_map(|at| regular_gap(&gaps, at)).unwrap_or_default();
         let step = steps.entry(step_of(time_ms, step_ms)).or_insert(StepPushes { time_ms, ..StepPushes::default() });
@@ -74,9 +77,8 @@ pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i6
     steps
 }
 
-/// Returns the gap at index `at`, or `None` if it is a pause in profiling. A gap is regular if a nearby gap is at least
-/// two thirds as long. This rule also accepts the uneven gaps between processes with the same labels, and a change of
-/// the push interval.
+/// Returns the time between two pushes, `gaps[at]`, or `None` if it is a pause in profiling. It is a pause if it is more than 1.5 times as
+/// long as every nearby gap. This tolerates a changed push interval, and the uneven gaps of several processes with the same labels.
 fn regular_gap(gaps: &[i64], at: usize) -> Option<i64> {
     let gap = *gaps.get(at)?;
     let nearby = (at.saturating_sub(NEIGHBOURS)..gaps.len().min(at + NEIGHBOURS + 1)).filter(|other| *other != at);

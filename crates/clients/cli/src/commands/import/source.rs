@@ -21,10 +21,10 @@ use super::rhythm::{Arrival, StepPushes};
 
 /// Maximum range of one request, which matches the default limit of servers.
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
-/// Maximum range of a request for single pushes, which bounds the size of its answer.
+/// Maximum time range of a request that lists individual pushes. This limits the size of the response.
 const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;
-/// The time resolution at which individual pushes are distinguished. It divides every step length, and is exactly
-/// representable in floating-point seconds.
+/// The `step` of the queries that list individual pushes, and so the precision of push times. Every `--step` is a multiple of it, and 0.25
+/// seconds has no floating-point rounding error.
 const TICK_MS: i64 = 250;
 
 /// A server that supports the Pyroscope API.
@@ -35,7 +35,8 @@ pub(super) struct Source {
     slots: Semaphore,
 }
 
-/// The pushes of a process in one step, and whether their values are states that must be averaged.
+/// The pushes of a process in one time step, and whether their values are snapshots, such as memory in use. Snapshots are averaged instead
+/// of summed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MeasuredStep {
     pub(super) pushes: StepPushes,
@@ -93,14 +94,15 @@ impl Source {
         self.call("SelectMergeProfile", &request).await
     }
 
-    /// Whether the source is a Flamelake server with the readings API, which reports durations and empty profiles. Any
-    /// error counts as no, because other servers respond to unknown routes in many ways.
+    /// Whether the source server has Flamelake's route `/api/v1/readings`, which reports the durations of profiles and counts empty ones.
+    /// Any error gives false, because other servers respond to unknown routes in many ways.
     pub(super) async fn has_readings(&self, unit: &Unit, end: i64) -> bool {
         let request = ReadingsRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
         self.readings(&request).await.is_ok()
     }
 
-    /// Returns the ends of the steps in which a process may have pushed only empty profiles. Requires [readings](Self::has_readings).
+    /// Returns the end times of the time steps in which a process may have pushed only empty profiles. The source server must [have
+    /// `/api/v1/readings`](Self::has_readings).
     pub(super) async fn idle_steps(
         &self,
         process: &Unit,
@@ -110,16 +112,18 @@ impl Source {
         let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
         let request = ReadingsRequest { step_ms: Some(step_ms), include: vec![Part::Series], ..request };
         let report = self.readings(&request).await?;
-        // A step that repeats the previous step's value had no push of its own.
+        // The server repeats the previous value for a time step without a push. So a step counts only if its value is 0 or differs from the
+        // previous one.
         let before = std::iter::once(&None).chain(&report.series);
         let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
         let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
-        // A step of the readings API includes its start, whereas an import step includes its end, so return both.
+        // An interval of `/api/v1/readings` includes its start, whereas a time step of the import includes its end. Each interval therefore
+        // overlaps two steps, so return the ends of both.
         Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
     }
 
-    /// Returns the pushes of a process in a range, with the duration that gives their sum the same rate as on this server. Requires
-    /// [readings](Self::has_readings).
+    /// Asks the source server for the number, first time and total duration of a process's pushes in a range. The duration is chosen so
+    /// that the merged profile shows the same rate as on the source server. That server must [have `/api/v1/readings`](Self::has_readings).
     pub(super) async fn measure(&self, process: &Unit, range: [i64; 2]) -> anyhow::Result<MeasuredStep> {
         let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
         let report = self.readings(&request).await?;
@@ -145,14 +149,15 @@ impl Source {
     }
 }
 
-/// Whether a server has a profile of the series in the step that ends at `at`.
+/// Whether `server` has a profile of the series `unit` in the `step_ms` milliseconds that end at the time `at`.
 pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64) -> anyhow::Result<bool> {
-    // The first point also includes a profile exactly one step before it, so begin a step early and ignore that point.
+    // The first point of a response covers its interval including the start, which belongs to the previous time step. So request one extra
+    // point before `at`, and ignore it.
     let points = points(server, &points_request(unit, [at - step_ms, at], step_ms)).await?;
     Ok(points.iter().any(|point| point.timestamp == at))
 }
 
-/// The duration of a reading's profiles, or 0 if they have none.
+/// Returns the number of seconds that the profiles behind `reading` (a rate, average or sum) cover. Returns 0 if they state no duration.
 fn seconds(reading: &Reading, kind: &ProfileType) -> f64 {
     match reading.measure {
         Measure::Sum => 0.0,

@@ -5,11 +5,12 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use flamelake_api::google::v1::{Function, Location, Profile};
 
-/// The sample types of Go's heap and contention profiles, each with the number of leading types that are cumulative.
+/// The sample types of Go's heap profiles and of its mutex and block profiles. The number says how many types at the start of each list are
+/// cumulative.
 const SHAPES: [(&[&str], usize); 2] =
     [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
 
-/// The cumulative values of one profile, by a hash of the stack and labels of their samples.
+/// The cumulative values of one profile. The key is a hash of a sample's stack and labels.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     sums: HashMap<u64, Vec<i64>>,
@@ -62,9 +63,9 @@ impl Counters {
         both.flat_map(|values| values.enumerate().map(|(column, (before, now))| (column, *before, *now)))
     }
 
-    /// Whether at least 90 % of the stacks of `earlier`, or 99 % of each of its totals, are still present. A running
-    /// process can drop a stack from its profile. Treating that as a restart would count everything since the start of
-    /// the process again.
+    /// Whether this profile still has nearly all stacks of `earlier`: 90 % by number, or 99 % by each cumulative value. A few may be
+    /// missing, because a running process can drop stacks from its profile. Mistaking that for a restart would count everything since the
+    /// start of the process again.
     fn keeps_stacks_of(&self, earlier: &Self) -> bool {
         let used = || earlier.sums.iter().filter(|(_, values)| values.iter().any(|value| *value > 0));
         let gone = || used().filter(|(key, _)| !self.sums.contains_key(*key));
@@ -79,11 +80,12 @@ impl Counters {
         self.sums.clear();
     }
 
-    /// Returns the cumulative columns of `profile`, minus these counters.
+    /// Subtracts these earlier counters from the cumulative values of `profile`. Returns a profile that holds only the increase.
     pub(crate) fn subtract_from(mut self, profile: &Profile) -> Profile {
         let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
         for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
-            // Several samples can share a key, so spread the subtraction over them.
+            // Several samples can have the same stack and labels, and so share one earlier counter. Subtract from each in turn until that
+            // counter is used up.
             for (value, left) in sample.value.iter_mut().zip(self.sums.get_mut(&key).into_iter().flatten()) {
                 let part = (*left).min(*value).max(0);
                 (*value, *left) = (*value - part, *left - part);

@@ -1,8 +1,7 @@
 //! Groups files with cumulative values by process, and decides which files to subtract from each other.
 //!
-//! Files with equal labels, types and sampling rates are sorted by their timestamps. A file continues an earlier one if
-//! none of its values has fallen. Any other file starts a new process: either a restarted process, or one that runs
-//! alongside the others.
+//! Files with equal labels, types and sampling rates are sorted by their timestamps. A file belongs to the same process as an earlier file
+//! if none of its values is lower. Otherwise it comes from a new process: either a restarted one, or one that runs alongside the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,10 +10,11 @@ use flamelake_api::google::v1::Profile;
 
 use super::counters::{Counters, cumulative_types, states};
 
-/// Maximum number of processes with equal labels that a file is compared with. It bounds the counters in memory.
+/// Maximum number of processes with equal labels to track while files are matched to processes. This limits memory use, because each keeps
+/// its latest counters.
 const PROCESSES_MAX: usize = 32;
 
-/// The labels of a push, including its name.
+/// The labels of a pushed profile, including `__name__`.
 pub(super) type SeriesKey = BTreeMap<String, String>;
 
 /// What to do with the cumulative values of a file. The numbers are positions in the list of files.
@@ -30,8 +30,8 @@ pub(super) enum Treatment {
     Restart(usize),
 }
 
-/// Returns the treatment of each of `files` files, or `None` for one without cumulative values. `load` reads a file, and may be called
-/// twice for it, so that only a few are in memory at a time.
+/// Decides how to handle the cumulative values of each file. `files` is the number of files, and the result is `None` for a file without
+/// such values. `load` reads a file by index. It may be called twice per file, so that only a few are in memory at a time.
 pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Profile)>) -> Vec<Option<Treatment>> {
     let mut series: BTreeMap<_, Vec<(i64, i64, usize)>> = BTreeMap::new();
     for file in 0..files {
@@ -44,8 +44,8 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
     }
     let mut treatments = vec![None; files];
     let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
-    // Mark the groups that share their labels and types with a group of another sampling rate.
-    // The first file of such a group is only a baseline.
+    // Detect series whose files have more than one sampling rate. The first file of each rate then only serves as the baseline for the next
+    // file, and its cumulative values are not stored.
     let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));
     for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
@@ -60,7 +60,7 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
     treatments
 }
 
-/// For each file in order of time, returns the position of the file that it continues.
+/// For each file, returns the index of the previous file of the same process, if there is one. `files` must be in order of time.
 fn find_predecessors(files: impl Iterator<Item = Counters>) -> Vec<Option<usize>> {
     // The latest file of each process, the most recent one last.
     let mut latest: Vec<(usize, Counters)> = Vec::new();
@@ -83,14 +83,14 @@ fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
     if previous.iter().all(Option::is_none) {
         return Treatment::Whole;
     }
-    // If a later file continues the previous file, this file is not a restart. It comes from another process, whose
-    // start time is unknown.
+    // This file does not belong to any known process, so it looks like a restart of the previous file's process. But if that process has
+    // later files, it is still running. This file then comes from another process, whose start time is unknown.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
     before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
 }
 
 impl Treatment {
-    /// The earlier file that [`apply`](Self::apply) needs.
+    /// The index of the earlier file whose profile must be passed to [`apply`](Self::apply), if one is needed.
     pub(super) fn earlier(self) -> Option<usize> {
         match self {
             Self::Whole | Self::Baseline => None,

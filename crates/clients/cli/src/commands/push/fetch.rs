@@ -13,9 +13,9 @@ use crate::pprof_endpoint::Endpoint;
 /// The length of a CPU profile, unless the address states one.
 const CPU_SECONDS: u64 = 10;
 
-/// Downloads a profile from a URL. For the base URL of a program, downloads the profile selected by `--kind`, by
-/// default CPU time. Returns the URL to show in messages and the body. Adds the labels that `flamelake scrape` would
-/// give the program to `push`.
+/// Downloads a profile, and returns the URL to show in messages and the profile's bytes. If `address` is the base URL of a program,
+/// `--kind` selects the profile, by default CPU time. It also adds labels to `push`: the same ones that `flamelake scrape` would give the
+/// program.
 pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(PathBuf, Bytes)> {
     let endpoint = Endpoint::new(address, &push.credentials)?;
     let folder = endpoint.folders().remove(0);

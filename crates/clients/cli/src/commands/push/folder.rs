@@ -34,7 +34,8 @@ const EXTENSIONS: [&str; 22] = [
     "callgrind",
     "kcg",
 ];
-/// Words in file names that indicate what a profile measures, each with its value for `--kind`. An empty value marks a filler word.
+/// Words in file names that indicate what a profile measures, each with its value for `--kind`. A word with an empty value is removed from
+/// the name but does not set a kind.
 const KIND_WORDS: [(&str, &str); 21] = [
     ("cpu", "cpu"),
     ("wall", "wall"),

@@ -86,10 +86,11 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_type_suffix(end));
-    // For these formats, the server would read a suffix such as `.cpu` as the kind.
+    // For these formats, the server would mistake the end of a service name such as `shop.cpu` for the profile kind.
     let is_misleading =
         matches!(format, Format::Speedscope | Format::Pstats | Format::Callgrind) && kind.is_none() && ends_in_kind();
-    // An application name allows fewer characters than a label value. If necessary, use a placeholder; the label still names the service.
+    // The application name in the `name` parameter allows fewer characters than a label value. If the service name cannot be used there,
+    // send the placeholder `push`. The label `service_name` still names the service.
     let is_name = service.chars().all(is_app) && !is_misleading;
     let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
     if let Some(kind) = kind {

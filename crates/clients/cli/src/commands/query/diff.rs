@@ -1,5 +1,5 @@
-//! `flamelake query diff`: lists the change of every function between two sets of profiles. Unlike `flamelake diff`, it
-//! needs only one profile on each side. With more profiles, `--fail-over` ignores changes that are not statistically
+//! `flamelake query diff`: lists the change of every function between two sets of profiles, the baseline and the candidate. Unlike
+//! `flamelake diff`, it needs only one profile in each set. With more profiles, `--fail-over` ignores changes that are not statistically
 //! significant.
 
 use anyhow::{bail, ensure};

@@ -90,8 +90,8 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     })
 }
 
-/// Chooses the preferred type among the stored types of one measurement, because a pprof file holds only one. Prints a
-/// note that lists the omitted types.
+/// Chooses one of several profile types that measure the same thing, because the pprof file can hold only one. Prints a note that lists the
+/// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
     let best = (0..types.len()).reduce(|best, at| if supersedes(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);

@@ -26,10 +26,10 @@ impl History {
         self.0.iter_mut().for_each(|(counters, _)| counters.clear());
     }
 
-    /// Records the next profile, and returns the profiles to push for it.
+    /// Records the next scraped profile, and returns the profiles to push for it.
     ///
-    /// `down_ns` is the last time at which the program was unreachable. A restarted process cannot be older than that,
-    /// so its increase starts there. Otherwise its rate would be too low.
+    /// `down_ns` is the last time at which the program was unreachable. After a restart, the new process's values are taken to cover only
+    /// the time after `down_ns`. Spreading them over the time since the previous profile would make their rate too low.
     pub(super) fn advance(&mut self, profile: Profile, down_ns: i64) -> Step {
         if cumulative_types(&profile).is_empty() {
             return Step { profiles: vec![profile], is_restart: false };

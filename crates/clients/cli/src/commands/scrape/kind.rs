@@ -25,14 +25,14 @@ impl Kind {
         matches!(self, Self::Cpu | Self::Fgprof)
     }
 
-    /// Whether most programs do not serve this profile, so that its absence is not worth reporting.
+    /// Whether few programs serve this kind of profile. If so, its absence is not reported to the user.
     pub(super) fn is_rare(self) -> bool {
         matches!(self, Self::Goroutineleak | Self::Fgprof)
     }
 
-    /// The last path segments at which this profile may be served, in the order to try. Go's `heap` and `allocs` return
-    /// the same samples. The godeltaprof paths come last, because each request resets their delta, which would disturb
-    /// other scrapers.
+    /// The paths at which a program may serve this profile, relative to its pprof base path, in the order to try. Go's `heap` and `allocs`
+    /// return the same samples. The `delta_…` paths of the library godeltaprof come last, because each request resets their counters, which
+    /// would disturb other scrapers.
     pub(super) fn paths(self) -> &'static [&'static str] {
         match self {
             Self::Cpu => &["profile"],

@@ -30,7 +30,8 @@ const RETRY: Duration = Duration::from_secs(1);
 const RETRY_MISSING: Duration = Duration::from_secs(300);
 /// Duration of the first CPU profile. It is short, so that the first flame graph appears quickly.
 const FIRST_SECONDS: u64 = 1;
-/// Timeout for each request during discovery. A path that is slower is retried later with the normal timeout.
+/// Timeout for the first requests, which find out which profiles a program serves. A path that times out is retried later with the normal
+/// timeout.
 const FIRST_WAIT: Duration = Duration::from_secs(5);
 
 /// Which profiles to fetch, how often, and until when.
@@ -122,7 +123,7 @@ impl<'a> Program<'a> {
                     }
                 }
                 Err(FetchError::TooLong) if seconds > 1 => {
-                    // Halve the duration until the program and its proxies accept it.
+                    // The requested CPU profile was too long. Halve its duration until the program and its proxies accept it.
                     seconds /= 2;
                     began
                 }
@@ -172,8 +173,8 @@ impl<'a> Program<'a> {
         let address = self.endpoint.show("");
         let mut problems = self.problems.borrow_mut();
         match problem {
-            // Track the outage per kind. If only one path fails, the other kinds keep clearing `is_down`, and the
-            // message would repeat.
+            // Print "unreachable" only if this kind of profile was not already failing in that way. Checking `is_down` alone is not enough:
+            // if just one path fails, the other kinds keep clearing it, and the message would repeat.
             Some(problem @ FetchError::Down(_)) => {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
                 let before = problems.insert(kind.display_name(), problem.clone());
@@ -250,7 +251,8 @@ async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> F
         }
     }
     match fetched {
-        // The fgprof path is outside the pprof base path, so a 401 or 403 probably comes from the program's own routes.
+        // Treat a 401 or 403 for the wall-clock profiler fgprof as "not served". Its path is outside the pprof base path, so the refusal
+        // probably comes from the program's other routes.
         Err(FetchError::Denied(status)) if kind == Kind::Fgprof => Err(FetchError::Missing(status.to_string())),
         other => other,
     }
@@ -266,7 +268,7 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
         Format::Pprof => plain,
         other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
             Some((_, pprof)) => pprof,
-            None => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.name()))),
+            None => return Err(FetchError::Missing(format!("the response has the format {}, not pprof", other.name()))),
         },
     };
     let mut profile = Profile::decode(plain).map_err(|error| damaged(error.to_string()))?;

@@ -15,7 +15,7 @@ pub struct Arguments {
     pub statement: Option<String>,
     /// The tenant whose blocks are read.
     pub tenant: TenantId,
-    /// Whether to print the views instead of running DuckDB.
+    /// Whether to print the SQL that defines the views over the stored profiles, instead of running DuckDB.
     pub print: bool,
     /// The output format.
     pub output: Format,

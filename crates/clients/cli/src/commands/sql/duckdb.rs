@@ -21,7 +21,8 @@ use crate::state_folder::user_state_folder;
 /// The oldest major version that reads integers in the BYTE_STREAM_SPLIT encoding, which blocks use.
 const MAJOR_VERSION_MIN: u32 = 2;
 const SIGPIPE: i32 = 13;
-/// A Python program that runs the setup script, and then a statement or a prompt.
+/// The source of a Python program that drives DuckDB. It runs the SQL script that defines the views, and then the user's statement or an
+/// interactive prompt.
 const PYTHON: &str = include_str!("duckdb.py");
 
 /// An installation of DuckDB.
@@ -183,8 +184,8 @@ fn write_script(script: &str) -> anyhow::Result<NamedTempFile> {
         .prefix("flamelake-")
         .suffix(".sql")
         .tempfile()
-        .context("create a temporary file for the SQL views")?;
-    file.write_all(script.as_bytes()).context("write the SQL views to a temporary file")?;
+        .context("cannot create a temporary file for the SQL views")?;
+    file.write_all(script.as_bytes()).context("cannot write the SQL views to a temporary file")?;
     Ok(file)
 }
 
