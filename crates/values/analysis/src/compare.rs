@@ -1,15 +1,14 @@
-//! Answers whether the code became more expensive between two sets of profiles (docs/comparisons.md).
+//! Answers whether the code became more expensive between two sets of profiles (docs/comparisons.md). The two sets are called *sides*: the
+//! baseline (before) and the candidate (after).
 //!
-//! A comparison keeps facts and estimates apart. The change of the total is measured. The change of work (how many
-//! requests or jobs ran) is estimated, and can be unknown. Each function's cost is divided by its work, and then
-//! tested. The result is a pure function of the [`Observations`] of both sides and of their [`Table`].
+//! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
+//! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
+//! a significant change. The result is a pure function of the [`Observations`] of both sides and of their [`Table`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
-//! 2. `work` estimates how each kind of work changed, and `work_change` adds a confidence interval for all work
-//!    together.
-//! 3. `function_tests` tests each function twice: its own cost, and its cost including callees.
-//! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI
-//!    gate.
+//! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
+//! 3. `function_tests` tests each function twice: its self cost, and its cost including callees.
+//! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI check.
 //! 5. `summary`, `markdown` and `picture` present the result.
 
 mod observations;
@@ -56,28 +55,32 @@ pub use crate::percent::format_change;
 use crate::percent::{format_percent, sign};
 use crate::reading::{Measure, Note};
 
-/// A difference within the noise is still listed if it reaches `UNCERTAIN_OF_TOTAL` of the total cost and
-/// `UNCERTAIN_OF_FUNCTION` of the function's own cost.
+/// A change that is not statistically significant is still listed, as uncertain, if it is large. It must reach `UNCERTAIN_OF_TOTAL` of the
+/// baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
 const UNCERTAIN_OF_TOTAL: f64 = 0.02;
 const UNCERTAIN_OF_FUNCTION: f64 = 0.2;
 const UNCERTAIN_MAX: usize = 3;
-/// The result gets a note if a change in the mix of requests moved at least this fraction of the cost.
+/// Some kinds of request can become more frequent relative to others. The result gets a note about that if at least this fraction of the
+/// cost shifted between the kinds.
 const MIX_NOTED: f64 = 0.02;
-/// The speed of a machine differs between two sets of runs by up to this many standard errors of their totals.
+/// Limits how much of a change between two sets of benchmark runs may be blamed on a faster or slower machine. The limit is this many
+/// standard errors of the change in total cost.
 const MACHINE_ERRORS: f64 = 3.0;
 
 /// The parameters of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CompareOptions {
-    /// Whether the own or the total cost of each function is compared.
+    /// Selects which cost of each function is compared: its self cost, or its total cost including callees.
     pub by: FunctionValue,
-    /// One minus the accepted probability of reporting any function that did not change. It is between 0 and 1.
+    /// The confidence level, between 0 and 1. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
-    /// The smallest change for the same work that is reported, as a fraction of the baseline's total.
+    /// The smallest change of a function's cost that is reported, as a fraction of the baseline's total cost. It applies after the
+    /// correction for more or less traffic.
     pub change_min: f64,
     /// Maximum number of functions in each list of the result.
     pub limit: usize,
-    /// Whether both sides are known to have done the same work, so that costs are compared without estimating the work.
+    /// Whether the baseline and the candidate are known to have had the same load, as in a benchmark. A change in cost is then not
+    /// attributed to more or fewer requests.
     pub same_load: bool,
     /// Whether [`Comparison::functions`] is filled.
     pub all_functions: bool,
@@ -96,7 +99,7 @@ impl Default for CompareOptions {
     }
 }
 
-/// Compares the baseline, which is the first side, with the candidate.
+/// Compares the profiles before a change (the baseline, `sides[0]`) with those after it (the candidate, `sides[1]`).
 pub fn compare(
     sides: [&Observations; 2],
     table: &Table,
@@ -108,7 +111,7 @@ pub fn compare(
     let data = DataShape::of(sides, table, &found);
     let subject = setup.cost.unwrap_or(Subject::Cpu);
     let contrast = (!data.is_state).then(|| prepare_contrast(table, &found, subject, data.has_history));
-    // Under the same load, the totals are tested too.
+    // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
     let total_noise = same_load.then(|| measure_total(sides, table));
 
     let work = estimate_work(table, setup, &found, data, contrast.as_ref(), total_noise);
@@ -160,11 +163,12 @@ pub fn compare(
 struct DataShape {
     /// Whether the values are snapshots of a state, such as memory in use, instead of amounts that add up.
     is_state: bool,
-    /// Whether both sides have enough profiles for a test.
+    /// Whether both the baseline and the candidate have enough profiles for a statistical test.
     is_testable: bool,
-    /// Whether each profile is a whole run of a process.
+    /// Whether each process has exactly one profile that covers its whole run, as with benchmarks.
     are_runs: bool,
-    /// Whether the baseline's time slices can serve as a history from which the kinds of work are learnt.
+    /// Whether the baseline's time slices can show which call paths rise and fall together. Such paths are taken to serve the same kind of
+    /// request.
     has_history: bool,
 }
 
@@ -193,11 +197,12 @@ fn estimate_work<'a>(
 ) -> Work<'a> {
     let kinds = match contrast {
         Some(contrast) if data.has_history => &contrast.kinds[..],
-        // Without a history, the first kind is all work together, which `Work` measures anyway.
+        // Without time slices to learn from, the first kind of request covers all call paths. Skip it, because `Work` estimates the whole
+        // workload anyway.
         Some(contrast) => contrast.kinds.get(1..).unwrap_or_default(),
         None => &[],
     };
-    // The function that grew most must not be used to estimate the work, so search for it first.
+    // The change in traffic is estimated from unchanged code. So find the largest regression first, and leave it out of that estimate.
     let searched = contrast.filter(|_| data.is_testable);
     let leads = searched.filter(|_| setup.cost.is_some()).and_then(|contrast| contrast.find_leads().ok());
     let lead_paths = leads.iter().flatten().next().map_or(&[][..], |lead| &lead.measured.function.paths);
@@ -206,7 +211,8 @@ fn estimate_work<'a>(
         kinds,
         regression: searched.map(|_| lead_paths),
         unchanged: ratio_of_samples / total_ratio(found),
-        // The noise of whole runs limits how far the speed of the machine can differ.
+        // The variation between benchmark runs shows how much faster or slower the machine can be by chance. Without such runs, no
+        // difference in speed is allowed for.
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
@@ -215,11 +221,13 @@ fn estimate_work<'a>(
     work
 }
 
-/// Tests the total under the same load, and sets `total_changed` and `ceiling`.
+/// Tests whether the total cost changed significantly, and sets `total_changed` and `ceiling` in `found`. This is valid only if the
+/// baseline and the candidate had the same load.
 fn test_total(noise: Variance, comparisons: f64, found: &mut Comparison) {
     let ratio = total_ratio(found);
     let result = TestResult::from_t_test([1.0, ratio], (noise.value * ratio).sqrt(), noise.freedom);
-    // The functions are tested too, so the total gets half of the significance level.
+    // The accepted chance of a false alarm is split in two: one half for this test of the total, and one half for the tests of the
+    // functions.
     found.total_changed = result.p * comparisons < (1.0 - found.confidence) / 2.0;
     found.ceiling = Some(Ceiling::from_test(result, 0.0, found.confidence));
 }
@@ -227,11 +235,11 @@ fn test_total(noise: Variance, comparisons: f64, found: &mut Comparison) {
 /// Adds up the changes of the functions whose change is statistically significant.
 fn add_up_changes(tests: &[FunctionTests; 2], found: &Comparison) -> f64 {
     let changes = |by: usize| tests[by].list_changed(1.0 - found.confidence).map(|estimate| estimate.change());
-    // Only own costs can be summed, because total costs include callees and so overlap.
+    // Sum the self costs only. Total costs include callees, so their sum would count the same samples several times.
     let mut growth: f64 = changes(OWN).filter(|change| *change > 0.0).sum();
     let mut saving: f64 = changes(OWN).filter(|change| *change < 0.0).sum();
-    // A function's total cost can change significantly although the change in each of its callees is too small to
-    // detect.
+    // A regression can be spread over many callees, each with a change that is too small to detect. The sum above then misses it, so use at
+    // least the growth of the reported regression.
     growth = growth.max(found.release.as_ref().map_or(0.0, |release| release.growth));
     if found.by == FunctionValue::Total {
         growth = changes(TOTAL).fold(growth, f64::max);
@@ -285,11 +293,11 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
     }
 }
 
-/// Turns estimates into the rows of the result.
+/// Converts the estimated cost changes of functions into the entries of the lists in a [`Comparison`].
 struct RowWriter<'a> {
     work: &'a Work<'a>,
     options: &'a CompareOptions,
-    /// The cost, in `unit`, that corresponds to a fraction of 1. It is normally the baseline's total.
+    /// The baseline's total cost in `unit`, or the candidate's if the baseline has no cost. Multiplying a fraction by it gives an amount.
     whole: f64,
     unit: String,
 }
@@ -343,7 +351,8 @@ impl RowWriter<'_> {
         let [baseline, candidate] = self.shares(test.estimate, self.options.by);
         let [low, high] = test.result.interval(self.options.confidence);
         let change = candidate - baseline;
-        // Convert the confidence interval from cost to share of the total, keeping its relative width.
+        // The test gives an interval for the change in cost, but the row shows the change in share of the total. Scale the interval by the
+        // ratio of share to cost.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (test.estimate.before + test.estimate.after);
         Change {
             function: self.work.name(test.estimate),

@@ -8,19 +8,20 @@ use flamelake_model::function_series::FunctionPoint;
 use crate::reading::Reading;
 use crate::report::Amount;
 
-/// The cost of some samples: the sum of their stored values, and their contribution to a rate or average.
+/// The cost of some samples in two forms: the plain sum of their stored values, and a weighted sum that is a rate or an average.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Cost {
-    /// The wrapping sum of the stored values.
+    /// The sum of the stored values. It wraps around on overflow.
     pub sum: i64,
-    /// The sum of the stored values, each multiplied by the weight of its profile.
+    /// The cost as a rate or an average. Each stored value is multiplied by the weight of its profile, which converts it to that unit, and
+    /// the products are summed.
     pub value: f64,
 }
 
 impl Cost {
-    /// Creates the cost of samples whose profiles all have the weight `factor`.
-    pub fn weighted(sum: i64, factor: f64) -> Self {
-        Self { sum, value: sum as f64 * factor }
+    /// Creates the cost of samples whose profiles all have the weight `weight`.
+    pub fn weighted(sum: i64, weight: f64) -> Self {
+        Self { sum, value: sum as f64 * weight }
     }
 
     /// Whether the samples cost nothing.
@@ -50,7 +51,7 @@ impl Sum for Cost {
     }
 }
 
-/// The own and the total cost of a function.
+/// The self cost of a function, and its cost including callees.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Costs {
     /// The cost of the stacks that end in the function.
@@ -60,9 +61,9 @@ pub struct Costs {
 }
 
 impl Costs {
-    /// Creates the costs of a function in profiles that all have the weight `factor`.
-    pub fn from_point(point: &FunctionPoint, factor: f64) -> Self {
-        Self { own: Cost::weighted(point.self_value, factor), total: Cost::weighted(point.total, factor) }
+    /// Creates the costs of a function in profiles that all have the weight `weight`.
+    pub fn from_point(point: &FunctionPoint, weight: f64) -> Self {
+        Self { own: Cost::weighted(point.self_value, weight), total: Cost::weighted(point.total, weight) }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::waste::Waste;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
-    /// A function costs more than it did, for the same work.
+    /// A function costs more than it did, even after correcting for more or fewer requests.
     #[default]
     Regression,
     /// Memory or goroutines keep growing.
@@ -47,10 +47,10 @@ impl FindingKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingState {
-    /// The cost is still there.
+    /// The additional cost that the finding reports still shows in the profiles.
     #[default]
     Open,
-    /// The cost has gone away.
+    /// The additional cost that the finding reported no longer shows in the profiles.
     Resolved,
     /// A user has hidden the finding.
     Dismissed,
@@ -124,9 +124,11 @@ pub struct Finding {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
-    /// The version before a regression, the early part of a leak, or the peers of an outlier. Advice and blocked goroutines have no baseline.
+    /// The profiles without the problem: the version before a regression, the early part of a leak, or the peers of an outlier. Advice and
+    /// blocked goroutines have no baseline.
     pub baseline: Option<Scope>,
-    /// The release, the late part of a leak, the outlier, or the profiles that contain the waste.
+    /// The profiles with the problem: the new version, the late part of a leak, the outlier process, or the profiles that contain the
+    /// waste.
     pub candidate: Scope,
     /// For a leak or an outlier: the profiles to draw as one line per process.
     pub timeline: Option<Scope>,
@@ -189,7 +191,7 @@ pub struct Checked {
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
     pub until_ms: Option<i64>,
-    /// Number of services that are watched.
+    /// Number of services that the server checks for findings in the background.
     pub services: usize,
     /// Number of watched services that have a version label.
     pub services_with_versions: usize,
@@ -205,7 +207,7 @@ pub struct Checked {
     pub releases_ready_ms: Option<i64>,
     /// Number of services that have enough profiles to show a leak, and that were checked for leaks.
     pub leaks_checked: usize,
-    /// Number of services in `leaks_checked` that have only enough profiles to show steep leaks.
+    /// Number of services in `leaks_checked` whose profiles cover so little time that only a fast-growing leak would be detected.
     pub leaks_only_steep: usize,
     /// Number of services that have too few hours of profiles to show a leak.
     pub leaks_too_early: usize,
@@ -219,11 +221,11 @@ pub struct Checked {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The release has too few profiles so far. Every other verdict is final, unless the range is judged again or the release
-    /// reaches another environment.
+    /// The release has too few profiles so far. The other verdicts change only if the time range is checked again, or if the release is
+    /// deployed to another environment.
     #[default]
     Pending,
-    /// No function costs clearly more for the same work.
+    /// No function costs clearly more than before, after correcting for more or fewer requests.
     Pass,
     /// The release has a regression.
     Fail,
@@ -242,7 +244,7 @@ impl Verdict {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvironmentVerdict {
-    /// The values of the labels of the environment, joined by `/`. It can be empty.
+    /// The name of the environment: the values of the labels that identify it, joined by `/`. It can be empty.
     pub name: String,
     /// When the release's first profile was taken in this environment.
     pub since_ms: i64,
@@ -280,7 +282,7 @@ pub struct Release {
     pub environments: Vec<EnvironmentVerdict>,
     /// The IDs of the profile types that were compared.
     pub profile_types: Vec<String>,
-    /// The two sides of the comparison, if there was one. They apply to the first of `profile_types`.
+    /// The selectors and time ranges of the baseline and the candidate, if they were compared. They apply to the first of `profile_types`.
     pub evidence: Option<Evidence>,
     /// The regression, if the verdict is `fail`.
     pub finding: Option<Finding>,

@@ -13,18 +13,18 @@ use crate::reading::Reading;
 use crate::report::{BinaryRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
 
-/// A report lists at most this many binaries without names.
+/// A report lists at most this many binaries whose frames are only addresses, because their symbols are missing.
 const BINARIES_MAX: usize = 20;
 
-/// The costs of functions over a whole range.
+/// The cost of each function, summed over the whole time range of a query.
 #[derive(Debug, Default)]
 pub struct FunctionTable {
-    /// Sorted by name, so that the rounding of sums does not depend on a hash.
+    /// The costs by function name. The map is sorted, so that floating-point sums are always added in the same order and round alike.
     costs: BTreeMap<String, Costs>,
     own: Cost,
 }
 
-/// The first rows of a table, and the number of rows that it has in all.
+/// The costliest rows of a table up to a limit, and the number of rows before that limit was applied.
 #[derive(Debug, Default)]
 pub struct Ranking<T> {
     /// Costliest first.
@@ -34,12 +34,12 @@ pub struct Ranking<T> {
 }
 
 impl FunctionTable {
-    /// Adds the functions of some profiles, which all have the weight `factor`.
-    pub fn add(&mut self, part: &FunctionSums, factor: f64) {
+    /// Adds the functions of some profiles, which all have the weight `weight`.
+    pub fn add(&mut self, part: &FunctionSums, weight: f64) {
         let weigh =
-            |[own, total]: [i64; 2]| Costs { own: Cost::weighted(own, factor), total: Cost::weighted(total, factor) };
+            |[own, total]: [i64; 2]| Costs { own: Cost::weighted(own, weight), total: Cost::weighted(total, weight) };
         let rows = part.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += Cost::weighted(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), factor);
+        self.own += Cost::weighted(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), weight);
         // The rows are sorted, so an empty table can be built from them in bulk, without a look-up per row.
         if self.costs.is_empty() {
             self.costs = rows.collect();
@@ -53,7 +53,7 @@ impl FunctionTable {
         self.costs.keys().map(String::as_str)
     }
 
-    /// The sum of the own costs. If the table has all functions, that is the cost of all stacks.
+    /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
     pub fn own_cost(&self) -> Cost {
         self.own
     }
@@ -98,8 +98,8 @@ impl FunctionTable {
         Ranking { rows: ranked.iter().map(row).collect(), found }
     }
 
-    /// Ranks the packages by the own costs of their functions. The rows' counts of services are left at 0; see
-    /// [`count_services`].
+    /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`count_services`]
+    /// fills it.
     pub fn packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
         let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
@@ -115,7 +115,8 @@ impl FunctionTable {
         Ranking { rows: ranked.iter().take(limit).map(row).collect(), found: ranked.len() }
     }
 
-    /// Ranks the binaries by the own costs of their frames that are only addresses, such as `shop!0x1a2b`.
+    /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
+    /// `shop!0x1a2b`.
     pub fn unnamed_binaries(&self, total: &Reading) -> Vec<BinaryRow> {
         let mut binaries: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {

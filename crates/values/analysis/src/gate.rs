@@ -1,8 +1,9 @@
-//! Decides from the runs of two builds whether the new one is slower (docs/comparisons.md#gate-a-build).
+//! A CI check (the *gate*) that decides from the benchmark runs of two builds whether the new build is slower
+//! (docs/comparisons.md#gate-a-build).
 //!
 //! 1. `benchmarks` sorts the runs into benchmarks, by the paths of their files and by Go's `Benchmark…` functions.
-//! 2. Each benchmark that both builds have gets a comparison under the same load. The comparisons share the chance of a false alarm.
-//! 3. The worst outcome of any benchmark is the outcome of the gate. `text` formats it.
+//! 2. Each benchmark that both builds have is compared, assuming equal load. The accepted chance of a false alarm is divided among them.
+//! 3. The worst outcome of any benchmark is the outcome of the check. `text` formats it.
 //!
 //! The result depends only on the stacks and paths of the files, so the same files always give the same numbers.
 
@@ -35,27 +36,28 @@ pub struct Run {
     pub filtered: Tree,
 }
 
-/// What the runs measure, and how they are judged.
+/// The settings of a CI check of two builds: what the benchmark profiles measure, and how much growth is allowed.
 #[derive(Clone, Debug, Default)]
 pub struct GateSetup {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// The ID of the profile type.
     pub profile_type: String,
-    /// Whether the values are states, such as memory in use.
+    /// Whether the values are snapshots, such as memory in use, instead of amounts that add up over time.
     pub is_state: bool,
-    /// The growth that fails the gate, as a fraction of a benchmark's old total.
+    /// The check fails if a benchmark's cost grows by more than this fraction of its cost in the old build.
     pub bound: f64,
-    /// The functions of the new build that are the program's own code.
+    /// The functions of the new build that the program's authors wrote, as opposed to libraries and the runtime.
     pub own_code: OwnCode,
 }
 
-/// The result of a gate. In JSON, it also has the fields of the first benchmark's comparison.
+/// The result of a CI check that compares the benchmarks of two builds. In JSON, it also has the fields of the first benchmark's
+/// comparison.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct GateReport {
-    /// The growth that fails the gate, as a fraction of a benchmark's old total.
+    /// The check fails if a benchmark's cost grows by more than this fraction of its cost in the old build.
     pub bound: f64,
-    /// The benchmarks that both builds have. The first has the worst outcome, which is that of the gate.
+    /// The benchmarks that both builds have, worst outcome first. The outcome of the first is that of the whole check.
     pub benchmarks: Vec<BenchmarkReport>,
     /// The benchmarks that only the new build has.
     pub added: Vec<String>,
@@ -134,7 +136,7 @@ impl GateReport {
                     continue;
                 }
                 _ if benchmark.is_mixed => "it includes the cost of added or removed benchmarks",
-                // The noise of a single run is unknown, so this benchmark could fail the gate by chance.
+                // With only one run, the noise of this benchmark cannot be measured, so it could fail the check by chance.
                 _ if has_repeated_runs && count_runs(&benchmark) == 1 => "a build has only one run of it",
                 runs if !runs.iter().all(has_cost) => "a build has no samples of it that pass the filter",
                 _ => {
@@ -147,7 +149,8 @@ impl GateReport {
         comparable
     }
 
-    /// The comparison that decides the gate. `None` if the builds have no benchmark in common.
+    /// Returns the comparison of the benchmark with the worst outcome, which decides the whole check. `None` if the builds have no
+    /// benchmark in common.
     pub fn find_deciding(&self) -> Option<&Comparison> {
         self.benchmarks.first().map(|benchmark| &benchmark.comparison)
     }
@@ -184,7 +187,7 @@ fn compare_runs(benchmark: &Benchmark, setup: &GateSetup, comparison_setup: &Com
     compare(sides.each_ref(), &table, comparison_setup, &options)
 }
 
-/// Describes the runs of a build as processes with one profile each.
+/// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
 fn observe_runs(side: usize, runs: &[Run], setup: &GateSetup) -> Observations {
     let to_process = |(number, run): (usize, &Run)| {
         let sum = run.filtered.total() as f64;

@@ -24,9 +24,11 @@ fn with_any_place(names: &str) -> Option<FunctionRegex> {
     FunctionRegex::new(&format!(r"({names})([ \x00].*)?")).ok()
 }
 
-/// Returns the value of `SampleFilter::leaf_skips` for a profile type. It is empty unless the type counts goroutines.
+/// Returns the patterns of the frames to remove from the leaf end of stacks, for `SampleFilter::leaf_skips`. The list is empty unless the
+/// profile type counts goroutines.
 ///
-/// A stack then ends at its innermost frame outside the runtime. A stack that is wholly in the runtime loses only the frames that park it.
+/// With these patterns, a stack ends at its innermost frame outside Go's runtime. A stack that is wholly in the runtime loses only the
+/// frames that suspend the goroutine.
 pub fn leaf_skips(profile_type: &str) -> Vec<FunctionRegex> {
     let is_goroutines = profile_type.split(':').nth(1).is_some_and(|sample_type| sample_type.starts_with("goroutine"));
     if is_goroutines { SKIPS.clone() } else { Vec::new() }

@@ -1,6 +1,7 @@
-//! Joins the reports of consecutive ranges. It is only needed if an operator has set `max_query_length` below the range of a query.
+//! Joins the reports of consecutive time ranges (the *pieces*) into one report. A query is split into pieces only if its range is longer
+//! than the `max_query_length` that the operator has set.
 //!
-//! Sums are exact. A rate is weighted by the time that each piece covers, and an average by its number of pushes.
+//! Sums are exact. A rate is weighted by the time that each piece covers, and an average by the piece's number of pushes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -10,16 +11,16 @@ use crate::amount::format_reading;
 use crate::reading::{Measure, Note, Reading, coverage_note};
 use crate::report::{Amount, CallRow, FunctionRow, GroupRow, LineRow, Place, Report};
 
-/// Adds up the costs of one row in all pieces.
+/// Accumulates the cost of one row, such as a function, over the partial reports that are joined.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     sum: i64,
-    /// The sum of each piece's value multiplied by its weight.
+    /// The sum of the row's values in the partial reports, each multiplied by the report's weight (its seconds or its number of pushes).
     weighted: f64,
 }
 
-/// The rules for weighting and averaging the pieces. They depend on whether the joined report is a rate, an average or
-/// a sum.
+/// Decides how partial reports are weighted when they are joined. That depends on whether the joined report shows a rate, an average or a
+/// sum.
 #[derive(Clone, Copy, Debug)]
 struct Weighing(Measure);
 
@@ -46,8 +47,9 @@ fn divide(value: f64, divisor: f64) -> f64 {
     if divisor > 0.0 { value / divisor } else { 0.0 }
 }
 
-/// Joins totals, groups, series, functions, callers and callees. The pieces must be in order of time, and their tables must be complete.
-/// `limit` cuts the joined tables. Returns `None` if there are no pieces.
+/// Joins the reports of consecutive time ranges into one, including their totals, groups, series, functions, callers and callees. `pieces`
+/// must be in order of time, and their tables must not be truncated. The joined tables are truncated to `limit` rows. Returns `None` if
+/// `pieces` is empty.
 pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Option<Report> {
     let range = (pieces.first()?.from_ms, pieces.last()?.until_ms);
     let filled: Vec<&Report> = pieces.iter().filter(|piece| piece.total.profiles > 0).collect();
@@ -81,8 +83,9 @@ pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Optio
     Some(report)
 }
 
-/// Joins the readings of several pieces. Each entry of `parts` pairs a reading with the total of its piece. Pass the
-/// joined total as `whole` if the result must be divided by the same time or push count as that total.
+/// Joins the rates, averages or sums of several partial reports. Each entry of `parts` holds the value to join, and the total of the report
+/// that it comes from. If `whole` is given, the result is averaged over the time or the pushes of `whole`, instead of over those of
+/// `parts`.
 fn join_readings(
     parts: &[(&Reading, &Reading)],
     whole: Option<&Reading>,
@@ -117,8 +120,8 @@ fn join_readings(
     Reading { text: format_reading(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
 }
 
-/// Joins the series of several pieces. A step occurs in several pieces only if it is longer than a piece, and it is
-/// then the only step of each.
+/// Joins the time series of several partial reports, point by point. A timestamp occurs in several reports only if the interval between
+/// points is longer than a report's time range. Each of those reports then has only that one point.
 fn join_series<'a>(
     lines: impl Iterator<Item = (&'a Report, &'a [Option<f64>], &'a [Option<i64>])>,
     timestamps: &[i64],
@@ -146,8 +149,8 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
-    // If a push counts in several groups, the report is grouped by a sample label. A group then counts as zero in the
-    // pieces that lack it.
+    // If the groups together have more pushes than the total, they come from a label on samples, so one push can be in several groups. A
+    // group then counts as zero in the partial reports that lack it.
     let shares_pushes =
         |piece: &&Report| piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles;
     let whole = (weighing.0 != Measure::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
@@ -155,7 +158,8 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
     for (labels, parts) in parts {
         let readings: Vec<(&Reading, &Reading)> =
             parts.iter().map(|(piece, group)| (&group.reading, &piece.total)).collect();
-        // A group can lack durations although the selection has them.
+        // The profiles of one group may have no durations although other selected profiles have them. That group has no rate, so it is
+        // joined as a sum.
         let reading = if readings.iter().all(|(part, _)| part.measure == weighing.0) {
             join_readings(&readings, whole, weighing, &joined.total.value_unit)
         } else {
@@ -254,19 +258,19 @@ fn join_calls<'a>(
     rows
 }
 
-/// Joins the notes of the pieces. The note on coverage is recomputed for the whole range. For each other kind of note,
-/// the first is kept.
+/// Joins the notes of the partial reports. The note on how much of the time range has profiles is recomputed for the whole range. Of each
+/// other kind of note, the first is kept.
 fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
     let range_ms = joined.until_ms.saturating_sub(joined.from_ms) as f64;
     let mut notes: Vec<Note> =
         coverage_note(joined.total.measure, joined.total.seconds * 1000.0, range_ms).into_iter().collect();
-    // Ignore the notes of a piece that lacks the requested type. They list the types that the piece has instead, which
+    // Ignore the notes of a partial report that lacks the requested profile type. They list the types that this report has instead, which
     // would be misleading for the whole range.
     let is_read = |piece: &&Report| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
     for note in pieces.iter().filter(is_read).flat_map(|piece| &piece.notes) {
         if note.kind != "partial_coverage" && notes.iter().all(|known| known.kind != note.kind) {
             let text = match note.kind.as_str() {
-                // The original texts contain numbers that apply to one piece only, so use texts without numbers.
+                // The original texts contain numbers that apply to one partial report only, so use texts without numbers.
                 "no_duration" if joined.total.measure == Measure::Sum => {
                     "Profiles without a duration are shown as sums instead of rates."
                 }

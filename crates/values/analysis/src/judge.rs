@@ -1,18 +1,18 @@
-//! The statistics shared by comparisons and by the watch, which checks services for findings in the background
+//! The statistics shared by comparisons and by the *watch*, which checks services for findings in the background
 //! (docs/design/findings.md#the-method).
 //!
-//! Profiles do not count requests. So the change of work is estimated from *controls*: call paths that serve the same requests as a
-//! function, and that are presumed to be unchanged. A function is slower if it outgrew its controls by more than the noise.
+//! Profiles do not count requests. So the change in traffic (here called *work*) is estimated from *controls*. These are call paths that
+//! serve the same requests as a function, and that are presumed to be unchanged. A function is slower if it outgrew its controls by more
+//! than the noise.
 //!
-//! 1. `call_paths` turns each tree into a column of sample counts. `replaced` finds the callers whose callees have
-//!    changed.
-//! 2. `kinds` and `handlers` group call paths into kinds of work, such as the requests of one route.
-//! 3. `controls` estimates how the work of a kind changed. All callers use this one estimator.
-//! 4. `contrast` tests each function against its controls, and raises an `objection` to growth that is not a regression.
-//! 5. `lead` chooses the function to name. All callers use this one rule.
+//! 1. `call_paths` turns each call tree into an array of sample counts. `replaced` finds the callers whose callees have changed.
+//! 2. `kinds` and `handlers` group call paths by the kind of request that they serve, such as one route.
+//! 3. `controls` estimates how the traffic of each kind changed. All callers use this one estimator.
+//! 4. `contrast` tests each function against its controls. `objection` lists the reasons why a growth may not be a regression.
+//! 5. `lead` chooses the function to report as the cause. All callers use this one rule.
 //!
-//! The watch and comparisons differ in their test. The watch uses that of `contrast`, with fixed thresholds for each `ContrastPurpose`. A
-//! comparison must state intervals and p-values, so it has t-tests of its own, which use `noise` and `significance`.
+//! The watch and comparisons differ in their test. The watch uses the test in `contrast`, with fixed thresholds for each `ContrastPurpose`.
+//! A comparison must state confidence intervals and p-values, so it has separate t-tests, which use `noise` and `significance`.
 
 pub(crate) mod subject;
 pub(crate) mod names;

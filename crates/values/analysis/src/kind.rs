@@ -1,22 +1,24 @@
 //! Maps profile types to readable kinds of measurement, such as `cpu` or `memory`, whichever agent recorded them.
 //!
 //! Agents store the same measurement under different type IDs. A kind covers only types with the same meaning and the same unit, so their
-//! values can be added. A type of the same family, such as CPU samples beside CPU time, is never a part of the kind.
+//! values can be added. Types that measure something similar form the kind's *family*, but are not a part of the kind. For example, the
+//! number of CPU samples is in the family of CPU time.
 
 use std::collections::BTreeMap;
 
 use crate::type_name::{is_full_id, is_state, short_name};
 
-/// A kind of measurement that several agents provide.
+/// A well-known kind of measurement, such as CPU time, that different agents store under different profile types.
 #[derive(Debug)]
 struct Known {
     /// The name of the kind, followed by its synonyms.
     names: &'static [&'static str],
-    /// The type that most agents store. All types of the kind have its unit.
+    /// The ID of the profile type that most agents use for this kind. All other types of the kind have the same unit.
     usual: &'static str,
     /// The sample types of the kind, with `_` in place of `-`.
     sample_types: &'static [&'static str],
-    /// If true, the profile name must be the name of the kind, because another kind has the same sample type.
+    /// If true, a type belongs to this kind only if its profile name equals the kind's name. This separates `mutex` and `block`, which both
+    /// have the sample type `delay`.
     is_named: bool,
     /// Patterns of the form `name:sample_type` for types that measure something similar. Each of the two parts matches
     /// as a prefix.
@@ -119,12 +121,14 @@ impl Known {
         KNOWN.iter().find(|known| known.rank(id).is_some())
     }
 
-    /// Returns the place of the type's sample type in the list of this kind, or `None` if the type is of another kind.
+    /// Returns the index in `sample_types` of the sample type of the profile type `id`. Returns `None` if that profile type is not of this
+    /// kind.
     fn rank(&self, id: &str) -> Option<usize> {
         let [name, sample_type, unit] = parts(id);
         let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
-        // tcmalloc gives its allocations the same sample type as its heap.
+        // tcmalloc uses one sample type for both allocations and memory in use. So also check that both types are snapshots, or that
+        // neither is.
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)
@@ -138,8 +142,8 @@ impl Known {
     }
 }
 
-/// Identifies what a profile type measures. Types outside the known kinds measure the same thing if they differ only in
-/// their period.
+/// Identifies what a profile type measures. Two types that are of no well-known kind measure the same thing if their IDs differ only in the
+/// period type and unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measurement<'a> {
     Known(usize),
@@ -195,7 +199,8 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
             let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_kind(name, types).unwrap_or_default());
             vec![cpu, wall, types.to_vec()]
         }
-        // The name of a kind never matches just any part of an ID, or `cpu` would find wall time that has a period of CPU time.
+        // The name of a well-known kind is not matched as a substring of type IDs. Otherwise `cpu` would find
+        // `wall:wall:nanoseconds:cpu:nanoseconds`, which is wall time.
         Some(known) => {
             // Prefer a related type that measures an amount, such as time in another unit, to one that only counts
             // samples.
@@ -226,12 +231,14 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
     }
 }
 
-/// Returns the type that most agents store for a name, or CPU time if the name is not that of a known kind.
+/// Returns the profile type ID that most agents use for the kind of measurement `name`, such as `memory`. If the name is unknown, returns
+/// the ID of CPU time.
 pub fn usual_type(name: &str) -> &'static str {
     Known::named(name).unwrap_or(&KNOWN[0]).usual
 }
 
-/// If the name is that of a known kind and none of the types holds this kind, returns the type that most agents store for it.
+/// Checks whether `types` lack the well-known kind of measurement `name`, such as `memory`. If so, returns the profile type ID that most
+/// agents use for it.
 pub fn missing_type(name: &str, types: &[String]) -> Option<&'static str> {
     Known::named(name).filter(|known| types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
 }
@@ -250,14 +257,17 @@ pub fn is_same_kind(one: &str, other: &str) -> bool {
     Measurement::of(one) == Measurement::of(other)
 }
 
-/// Whether `other` measures something similar to `read`, so that a person may expect to see it in the same answer.
-pub fn is_same_family(read: &str, other: &str) -> bool {
-    is_same_kind(read, other) || Known::of(read).is_some_and(|known| known.has_relative(other))
+/// Whether the profile type `other` measures something similar to the queried type `queried`, as CPU samples do to CPU time. A user may then
+/// expect to see it in the same result.
+pub fn is_same_family(queried: &str, other: &str) -> bool {
+    is_same_kind(queried, other) || Known::of(queried).is_some_and(|known| known.has_relative(other))
 }
 
-/// Whether a process that stores both types has measured the same thing twice, and `preferred` is the one to read.
+/// Whether the two profile types are duplicate measurements of the same thing, and `preferred` is the better one. If a process stores both,
+/// only `preferred` should be read.
 pub fn supersedes(preferred: &str, other: &str) -> bool {
-    // The JVM reports each allocation either inside or outside of a thread's buffer, so these two types add up.
+    // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
+    // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");
     let are_halves = is_half(preferred) && is_half(other) && parts(preferred)[1] != parts(other)[1];
     let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));

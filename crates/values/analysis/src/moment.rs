@@ -19,10 +19,10 @@ pub const TIME_EXAMPLES: &str = "now-1h, 2026-11-22T15:00:00Z or Unix seconds";
 /// A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds.
 pub type AheadOfUtc = fn(i64) -> i64;
 
-/// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `ahead` is the time zone for texts that do not specify one.
-pub fn parse_moment_ms(text: &str, now_ms: i64, ahead: AheadOfUtc) -> Option<i64> {
+/// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify one.
+pub fn parse_moment_ms(text: &str, now_ms: i64, time_zone: AheadOfUtc) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
-    parse(text.trim(), now, ahead).map(|ns| saturate(ns.div_euclid(1_000_000)))
+    parse(text.trim(), now, time_zone).map(|ns| saturate(ns.div_euclid(1_000_000)))
 }
 
 /// Parses a time into Unix nanoseconds. Texts without a time zone are read as UTC.
@@ -39,32 +39,32 @@ fn saturate(number: i128) -> i64 {
     number.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
-fn parse(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
-    parse_number(text, ahead)
+fn parse(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
+    parse_number(text, time_zone)
         .or_else(|| parse_relative(text, now))
-        .or_else(|| parse_named_day(text, now, ahead))
-        .or_else(|| parse_recent_time(text, now, ahead))
+        .or_else(|| parse_named_day(text, now, time_zone))
+        .or_else(|| parse_recent_time(text, now, time_zone))
         .or_else(|| Some(now - parse_span(text)?))
-        .or_else(|| parse_date(text, ahead))
+        .or_else(|| parse_date(text, time_zone))
 }
 
 /// Converts Unix time to local wall-clock time, counted as if it were UTC.
-fn to_wall_time(at: i128, ahead: AheadOfUtc) -> i128 {
-    at + offset_at(at, ahead)
+fn to_wall_time(at: i128, time_zone: AheadOfUtc) -> i128 {
+    at + offset_at(at, time_zone)
 }
 
 /// Converts local wall-clock time back to Unix time.
-fn from_wall_time(wall: i128, ahead: AheadOfUtc) -> i128 {
+fn from_wall_time(wall: i128, time_zone: AheadOfUtc) -> i128 {
     // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
-    wall - offset_at(wall - offset_at(wall, ahead), ahead)
+    wall - offset_at(wall - offset_at(wall, time_zone), time_zone)
 }
 
-fn offset_at(at: i128, ahead: AheadOfUtc) -> i128 {
-    i128::from(ahead(saturate(at.div_euclid(1_000_000)))) * 1_000_000
+fn offset_at(at: i128, time_zone: AheadOfUtc) -> i128 {
+    i128::from(time_zone(saturate(at.div_euclid(1_000_000)))) * 1_000_000
 }
 
 /// Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds.
-fn parse_number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_number(text: &str, time_zone: AheadOfUtc) -> Option<i128> {
     let text: String = text.chars().filter(|char| !matches!(char, ' ' | '_' | ',')).collect();
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -72,7 +72,7 @@ fn parse_number(text: &str, ahead: AheadOfUtc) -> Option<i128> {
         return None;
     }
     if let Some(days) = (whole.len() == 8).then(|| parse_calendar_day(whole)).flatten() {
-        return Some(from_wall_time(days, ahead));
+        return Some(from_wall_time(days, time_zone));
     }
     let unit = match whole.len() {
         13 => 1_000_000,
@@ -137,26 +137,26 @@ fn unit_ns(unit: &str) -> Option<u64> {
 }
 
 /// Parses `yesterday` or `today`, with an optional time of day such as `9:30`.
-fn parse_named_day(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_named_day(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
     let (day, clock) = text.split_once(' ').unwrap_or((text, "0:00"));
     let days_ago = match day.to_ascii_lowercase().as_str() {
         "today" => 0,
         "yesterday" => 1,
         _ => return None,
     };
-    let midnight = to_wall_time(now, ahead).div_euclid(DAY) * DAY;
-    Some(from_wall_time(midnight - days_ago * DAY + parse_time_of_day(clock)?, ahead))
+    let midnight = to_wall_time(now, time_zone).div_euclid(DAY) * DAY;
+    Some(from_wall_time(midnight - days_ago * DAY + parse_time_of_day(clock)?, time_zone))
 }
 
 /// Parses a time of day as its most recent occurrence, today or yesterday.
-fn parse_recent_time(text: &str, now: i128, ahead: AheadOfUtc) -> Option<i128> {
-    let wall = to_wall_time(now, ahead).div_euclid(DAY) * DAY + parse_time_of_day(text)?;
-    let today = from_wall_time(wall, ahead);
-    Some(if today > now { from_wall_time(wall - DAY, ahead) } else { today })
+fn parse_recent_time(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
+    let wall = to_wall_time(now, time_zone).div_euclid(DAY) * DAY + parse_time_of_day(text)?;
+    let today = from_wall_time(wall, time_zone);
+    Some(if today > now { from_wall_time(wall - DAY, time_zone) } else { today })
 }
 
 /// Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers.
-fn parse_date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
+fn parse_date(text: &str, time_zone: AheadOfUtc) -> Option<i128> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
     let Some(days) = parse_calendar_day(date) else {
         let sent = DateTime::parse_from_rfc2822(text).ok()?;
@@ -164,7 +164,7 @@ fn parse_date(text: &str, ahead: AheadOfUtc) -> Option<i128> {
     };
     let (clock, offset) = split_offset(time.trim())?;
     let wall = days + if clock.is_empty() { 0 } else { parse_time_of_day(clock)? };
-    Some(offset.map_or_else(|| from_wall_time(wall, ahead), |offset| wall - offset))
+    Some(offset.map_or_else(|| from_wall_time(wall, time_zone), |offset| wall - offset))
 }
 
 /// Parses a date into nanoseconds since 1970.

@@ -50,8 +50,7 @@ impl Comparison {
         out.push('\n');
     }
 
-    /// Returns a headline that counts the changed functions:
-    /// `2 of 50 functions changed their own cost for the same work`.
+    /// Returns a headline that counts the changed functions, such as `2 of 50 functions changed their own cost for the same work`.
     pub fn headline(&self) -> String {
         // A regression can be spread over so many functions that none of them has a significant change.
         let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);

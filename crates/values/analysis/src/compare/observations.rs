@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::judge::subject::Subject;
 use crate::reading::Reading;
 
-/// Maximum number of processes per side that are read to measure the spread between processes.
+/// Maximum number of processes whose stacks are read individually, in the baseline and again in the candidate. They show how much processes
+/// with the same code differ.
 const PROCESSES_MAX: usize = 8;
 
 /// The properties of a comparison that follow from its request, before any profile is read.
@@ -13,48 +14,50 @@ const PROCESSES_MAX: usize = 8;
 pub struct ComparisonSetup {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
-    /// Whether the sides select different series. Costs are then compared per process, so that a single canary does not
-    /// look cheaper than a whole fleet.
+    /// Whether the baseline and the candidate select different series, and not only different times. Costs are then compared per process,
+    /// so that a single canary does not look cheaper than a whole fleet.
     pub has_two_selections: bool,
-    /// The kind of measurement, if it is time or allocations. Other measurements cannot have a regression.
+    /// What the profiles measure, if that is CPU time, wall time or allocated bytes. It is `None` for other measurements, which are not
+    /// checked for regressions.
     pub cost: Option<Subject>,
-    /// If the sides are two versions of a service, how many seconds of profiles from before the baseline the table
-    /// contains.
+    /// How many seconds of profiles from before the baseline were read, to learn how the service normally varies. It is set only if two
+    /// versions of a service are compared.
     pub history_seconds: Option<f64>,
-    /// The number of further comparisons that share the chance of a false alarm with this one, such as the other benchmarks of a gate.
+    /// The number of other comparisons that are judged together with this one, such as the other benchmarks of a CI run. The accepted
+    /// chance of a false alarm is divided among all of them.
     pub other_comparisons: usize,
 }
 
 impl ComparisonSetup {
-    /// The stored value that one sample has with most profilers.
+    /// Returns the value that most profilers record for one sample, in `unit`: for example 10 ms of CPU time.
     pub fn usual_sample(&self) -> f64 {
         self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })
     }
 }
 
-/// The totals of one side.
+/// The total cost of the baseline or of the candidate of a comparison, and the cost of each of its processes.
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
-    /// The display name of the side, such as its version. It may be empty.
+    /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
-    /// The rate or average of the whole side, or `None` if it has no profiles.
+    /// The cost of all profiles together, as a rate or an average. `None` if there are no profiles.
     pub reading: Option<Reading>,
-    /// All processes of the side.
+    /// The cost of each process that has profiles in this baseline or candidate.
     pub processes: Vec<ProcessCost>,
-    /// The fraction of the side's cost that the stack filter has removed.
+    /// The fraction of the cost that is left out because its stacks do not pass the query's stack filter.
     pub filtered_out: f64,
 }
 
 /// The cost of one process.
 #[derive(Clone, Debug, Default)]
 pub struct ProcessCost {
-    /// Identifies the process on both sides.
+    /// Identifies the process. A process that occurs in both the baseline and the candidate has the same fingerprint in both.
     pub fingerprint: u64,
-    /// The cost of the process, in any unit that all processes of the side share.
+    /// The cost of the process. Any unit will do, if it is the same for all processes in the list.
     pub cost: f64,
     /// The sum of the values stored in the profiles of the process.
     pub sum: f64,
-    /// The rate or state of the process at consecutive times.
+    /// The cost of the process as a time series, oldest first. Each value is a rate, or a snapshot such as memory in use.
     pub levels: Vec<f64>,
 }
 
@@ -64,15 +67,15 @@ impl Observations {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)
     }
 
-    /// Returns the processes that the other side does not have. Only these add noise between processes, because the
-    /// quirks of a process that is on both sides cancel out.
+    /// Returns the processes that are in `self` but not in `other`. Only these add noise to a comparison. If a process is in both the
+    /// baseline and the candidate, its peculiarities cancel out.
     pub(super) fn own_processes(&self, other: &Self) -> Vec<&ProcessCost> {
         let shared: BTreeSet<u64> = other.processes.iter().map(|process| process.fingerprint).collect();
         self.processes.iter().filter(|process| process.cost > 0.0 && !shared.contains(&process.fingerprint)).collect()
     }
 
-    /// Returns the fingerprints of the processes whose stacks are worth reading. They are spread evenly from the cheapest to the
-    /// costliest, so that the work of a comparison does not grow with the size of a fleet.
+    /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
+    /// cheapest to the costliest, and do not occur in `other`. The limit keeps a comparison fast even for a large fleet.
     pub fn sample_processes(&self, other: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(other);
         if own.len() < 2 {
@@ -82,8 +85,8 @@ impl Observations {
         own.iter().step_by(own.len().div_ceil(PROCESSES_MAX)).map(|process| process.fingerprint).collect()
     }
 
-    /// Returns the fraction of one process's variance that remains in the side's mean. It is `1 / n` for `n` equally
-    /// large processes that the other side lacks.
+    /// Returns the factor that converts the variance between processes into the variance of their mean. Processes that are also in `other`
+    /// add no variance. For `n` equally large processes that are only in `self`, the factor is `1 / n`.
     pub(super) fn process_weight(&self, other: &Self) -> f64 {
         let whole: f64 = self.processes.iter().map(|process| process.cost.max(0.0)).sum();
         self.own_processes(other).iter().map(|process| (process.cost / whole).powi(2)).sum()

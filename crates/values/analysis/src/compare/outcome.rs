@@ -1,5 +1,5 @@
-//! Applies the bound of a CI gate to a comparison. The outcome is "slower", "not slower by more than the bound" or
-//! "cannot tell".
+//! Decides whether a comparison passes a CI check (the *gate*) that allows the cost to grow by at most a threshold (the *bound*). The
+//! outcome is "slower", "not slower by more than the bound" or "cannot tell".
 
 use super::result::{Ceiling, Comparison, Doubt};
 use crate::finding::Verdict;
@@ -7,41 +7,42 @@ use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
 use crate::percent::{format_change, format_percent};
 
-/// The largest number of runs that an undecided outcome suggests recording.
+/// If a CI check cannot decide, its message suggests how many benchmark runs to record. Above this number, it suggests a higher threshold
+/// or a steadier machine instead.
 const RUNS_MAX: f64 = 1000.0;
-/// This margin keeps a rounding error from failing a bound of 0.
+/// This margin is added to the allowed growth. Otherwise a rounding error could fail a check that allows no growth at all.
 const ROUNDING: f64 = 1e-9;
 
-/// A growth in cost that fails a CI gate.
+/// A growth in cost that exceeds what a CI check allows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct GateFailure<'a> {
-    /// The function that explains the growth, or `None` if only the total exceeds the bound.
+    /// The function that explains the growth. `None` if the total cost grew by more than is allowed, but no single function did.
     pub function: Option<&'a str>,
     /// The growth as a fraction of the baseline's total.
     pub growth: f64,
 }
 
-/// The result of checking a comparison against a gate's bound. Sizes are fractions of the baseline's total.
+/// The result of a CI check, which allows the cost to grow by at most a threshold (the bound). All numbers except `profiles_factor` are
+/// fractions of the baseline's total cost.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum GateOutcome<'a> {
-    /// The growth exceeds the bound. If there are enough profiles for a test, the growth is also statistically
-    /// significant.
+    /// The cost grew by more than is allowed. If there are enough profiles for a test, the growth is also statistically significant.
     Slower(GateFailure<'a>),
-    /// The growth is within the bound. The value is the largest growth that the data still allows.
+    /// The cost did not grow by more than is allowed. The value is the upper end of the growth's confidence interval.
     NotSlower(f64),
-    /// Cannot tell, because the noise allows a growth above the bound.
+    /// Cannot tell, because the profiles are so noisy that the growth's confidence interval reaches above the allowed growth.
     TooNoisy {
-        /// The largest growth that the noise allows.
+        /// The upper end of the growth's confidence interval.
         high: f64,
         /// The factor by which the number of profiles must grow for a decision. `None` if more profiles would not help.
         profiles_factor: Option<f64>,
     },
-    /// Cannot tell: nothing exceeds the bound, but there are too few profiles to measure the noise.
+    /// Cannot tell: no cost grew by more than is allowed, but there are too few profiles to measure the noise.
     TooFew,
     /// Cannot tell: one kind of request costs more in all its code, which may only mean that there are more such
     /// requests.
     InDoubt(&'a Doubt),
-    /// Cannot tell: the total grew by this much, and it is unknown how much of that is more work.
+    /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
 }
 
@@ -55,7 +56,7 @@ impl GateOutcome<'_> {
         }
     }
 
-    /// Whether the profiles neither show a growth above the bound nor rule it out.
+    /// Whether the outcome is "cannot tell": the profiles neither prove nor rule out that the cost grew by more than is allowed.
     pub fn is_undecided(&self) -> bool {
         !matches!(self, Self::Slower(_) | Self::NotSlower(_))
     }
@@ -71,10 +72,10 @@ impl Ceiling {
         Self { change: result.difference, high, lasting }
     }
 
-    /// Returns the factor by which the number of profiles must grow until the noise is no larger than `bound` or the
+    /// Returns how many times as many profiles a decision would need. The uncertainty must shrink to `max_growth` (the allowed growth) or to the
     /// measured growth, whichever is larger.
-    fn count_profiles_factor(self, bound: f64) -> Option<f64> {
-        count_profiles_factor(self.high - self.change, self.lasting, bound.max(self.change))
+    fn count_profiles_factor(self, max_growth: f64) -> Option<f64> {
+        count_profiles_factor(self.high - self.change, self.lasting, max_growth.max(self.change))
     }
 }
 
@@ -87,17 +88,19 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 }
 
 impl Comparison {
-    /// Returns the growth that exceeds `bound`, which is a fraction of the baseline's total.
-    pub fn find_regression(&self, bound: f64) -> Option<GateFailure<'_>> {
+    /// Returns the first regression that adds more than `max_growth`, if any. `max_growth` is a fraction of the baseline's total
+    /// cost.
+    pub fn find_regression(&self, max_growth: f64) -> Option<GateFailure<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),
         };
         let functions = functions.into_iter().map(|(name, growth)| GateFailure { function: Some(name), growth });
-        // The total counts too if the load is the same, because a slower program may have no function that exceeds the bound alone.
+        // Under the same load, also check the total cost. A program can be too slow overall although no single function grew by more than
+        // `max_growth`.
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
         let total = total.map(|growth| GateFailure { function: None, growth });
-        functions.chain(total).find(|failure| failure.growth > bound + ROUNDING)
+        functions.chain(total).find(|failure| failure.growth > max_growth + ROUNDING)
     }
 
     fn list_growth_of_older_server(&self) -> Vec<(&String, f64)> {
@@ -107,32 +110,34 @@ impl Comparison {
         lead.chain(rows.filter(|it| self.release.iter().all(|release| !release.explained.contains(it.0)))).collect()
     }
 
-    /// Applies a gate's `bound`, which is a fraction of the baseline's total.
-    pub fn decide(&self, bound: f64) -> GateOutcome<'_> {
-        if let Some(failure) = self.find_regression(bound) {
+    /// Decides whether the candidate is slower than a CI check allows. `max_growth` is the allowed growth, as a fraction of the baseline's total
+    /// cost.
+    pub fn decide(&self, max_growth: f64) -> GateOutcome<'_> {
+        if let Some(failure) = self.find_regression(max_growth) {
             return GateOutcome::Slower(failure);
         }
-        if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > bound) {
+        if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth) {
             return GateOutcome::InDoubt(doubt);
         }
-        if let Some(total) = self.total_change.filter(|total| *total > bound && self.work_change.is_none()) {
+        if let Some(total) = self.total_change.filter(|total| *total > max_growth && self.work_change.is_none()) {
             return GateOutcome::UnknownWork(total);
         }
         match self.ceiling {
             None => GateOutcome::TooFew,
-            Some(ceiling) if ceiling.high <= bound + ROUNDING => GateOutcome::NotSlower(ceiling.high.max(0.0)),
+            Some(ceiling) if ceiling.high <= max_growth + ROUNDING => GateOutcome::NotSlower(ceiling.high.max(0.0)),
             Some(ceiling) => {
-                GateOutcome::TooNoisy { high: ceiling.high, profiles_factor: ceiling.count_profiles_factor(bound) }
+                GateOutcome::TooNoisy { high: ceiling.high, profiles_factor: ceiling.count_profiles_factor(max_growth) }
             }
         }
     }
 
-    /// Describes the outcome for `bound` in a few sentences. `quote` escapes function names for the output format.
-    pub fn state_outcome(&self, bound: f64, quote: impl Fn(&str) -> String) -> String {
-        let most = format_percent(bound);
+    /// Describes in a few sentences whether the cost grew by more than `max_growth`, a fraction of the baseline's total. `quote` escapes
+    /// function names for the output format.
+    pub fn state_outcome(&self, max_growth: f64, quote: impl Fn(&str) -> String) -> String {
+        let most = format_percent(max_growth);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
-        let outcome = match self.decide(bound) {
+        let outcome = match self.decide(max_growth) {
             GateOutcome::Slower(GateFailure { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what =

@@ -9,25 +9,26 @@ use crate::judge::explanation::Explanation;
 use crate::judge::objection::Objection;
 use crate::reading::{Note, Reading};
 
-/// One side of a comparison.
+/// The totals of the baseline or of the candidate of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Side {
     /// Number of profiles.
     pub profiles: usize,
-    /// Wrapping sum of all values.
+    /// The sum of all sample values. It wraps around on overflow.
     pub total: i64,
-    /// The display name of the side, such as its version. It may be empty.
+    /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
-    /// The rate or average of the side.
+    /// The cost of these profiles as a rate (such as CPU cores) or as an average (such as bytes in use).
     pub reading: Reading,
-    /// The number that was compared: the value of `reading`, either in total, per process or per profile.
+    /// The cost that was compared. It is that of all processes together, unless the comparison has `per_process` or `per_profile` set.
     pub value: f64,
     /// `value` formatted for display.
     pub text: String,
 }
 
-/// The verdict of a comparison: a regression with the function that explains it best, or a release that has passed.
+/// The verdict of a comparison: either a regression, with the function that explains it best, or a pass for a new version without
+/// regressions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReleaseJudgement {
@@ -41,11 +42,11 @@ pub struct ReleaseJudgement {
     pub growth: f64,
     /// The likely cause of the additional cost.
     pub explanation: Explanation,
-    /// The names of the functions in [`Comparison::excused`].
+    /// The names of the functions that cost more but are not regressions. [`Comparison::excused`] gives the reasons.
     pub explained: Vec<String>,
 }
 
-/// How the cost of a function changed for the same work.
+/// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SameWork {
     /// The change as a fraction of the baseline's total.
@@ -56,17 +57,18 @@ pub struct SameWork {
     pub high: f64,
     /// The change as a fraction of the function's cost in the baseline, or `None` if it had none.
     pub relative: Option<f64>,
-    /// The change in the comparison's `value_unit`.
+    /// The change as an absolute amount, in the comparison's `value_unit`.
     pub amount: f64,
     /// `amount` formatted for display, with its sign.
     pub text: String,
     /// The function's cost in the baseline, formatted for display.
     pub before: String,
-    /// The function's cost in the candidate, scaled to the baseline's amount of work and formatted for display.
+    /// What the function would cost in the candidate with as many requests as in the baseline, formatted for display.
     pub after: String,
 }
 
-/// A function whose cost changed for the same work. Shares are fractions of their own side's total.
+/// A function whose cost changed, after correcting for more or fewer requests. A share is the function's cost divided by the total cost of
+/// the baseline or of the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Change {
     /// Name of the function.
@@ -75,7 +77,7 @@ pub struct Change {
     pub baseline: f64,
     /// The function's share of the candidate's total.
     pub candidate: f64,
-    /// `candidate` minus `baseline`.
+    /// The change of the function's share: `candidate` minus `baseline`.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
     pub change_low: f64,
@@ -83,11 +85,11 @@ pub struct Change {
     pub change_high: f64,
     /// `change` as a fraction of `baseline`, or `None` if `baseline` is 0.
     pub relative: Option<f64>,
-    /// The probability that chance alone causes a change for the same work that is at least this large.
+    /// The p-value of the change in `same_work`: the probability that chance alone causes a change at least this large.
     pub p: f64,
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
-    /// The change for the same amount of work, to which the test was applied.
+    /// The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change.
     pub same_work: SameWork,
 }
 
@@ -102,21 +104,21 @@ pub struct UntestedFunction {
     pub candidate: f64,
     /// A sentence that explains why the function was not tested.
     pub reason: String,
-    /// The function's change for the same work. It is untested, so it may be due to chance.
+    /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
     pub same_work: SameWork,
 }
 
-/// The exact shares of a function on both sides, and its change without a test.
+/// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionShares {
     /// Name of the function.
     pub function: String,
-    /// The share of the function's own cost in the baseline and in the candidate.
+    /// The function's self cost (without callees) as a share of the total, in the baseline and in the candidate.
     #[serde(rename = "self")]
     pub own: [f64; 2],
     /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
-    /// The function's change for the same work. It is untested, so it may be due to chance.
+    /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
     pub same_work: SameWork,
 }
 
@@ -125,10 +127,10 @@ pub struct FunctionShares {
 pub struct Grown {
     /// Name of the function.
     pub function: String,
-    /// The growth of the function's own or total cost, as a fraction of the baseline's total.
+    /// The growth of the function's self cost or of its cost including callees, as a fraction of the baseline's total cost.
     pub growth: f64,
-    /// The likely cause of the growth. It is set only for the first function of the list, and only if `release` does
-    /// not name that function.
+    /// The likely cause of the growth. It is set only for the first entry of the comparison's `regressions`, and only if the comparison's
+    /// `release` does not report that function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
 }
@@ -147,30 +149,31 @@ pub struct Excused {
 pub struct Doubt {
     /// The function that handles these requests.
     pub function: String,
-    /// The growth beyond that of the other work, as a fraction of the baseline's total.
+    /// The additional cost of these requests, as a fraction of the baseline's total cost. Only the part that exceeds the growth of the
+    /// other requests counts.
     pub growth: f64,
-    /// The growth beyond that of the other work, as a fraction of the handler's expected cost.
+    /// The same additional cost as in `growth`, but relative to what the handler would cost if it had grown like the other requests.
     pub relative: f64,
 }
 
 /// An upper bound on the growth that could be hidden in the noise. All values are fractions of the baseline's total.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ceiling {
-    /// The measured change of the total under the same load, and otherwise that of the function that may have grown
-    /// most.
+    /// The measured change. If the load is known to be the same, it is the change of the total cost. Otherwise it is the change of the
+    /// function that may have grown most.
     pub change: f64,
-    /// The upper bound of `change` at the comparison's confidence.
+    /// The upper end of the confidence interval of `change`, at the confidence level of the comparison.
     pub high: f64,
-    /// The part of the distance between `change` and `high` that more profiles would not reduce.
+    /// The part of the uncertainty `high - change` that would remain even with many more profiles.
     #[serde(default)]
     pub lasting: f64,
 }
 
-/// An estimate of how much more or less work the candidate did, derived from the functions that changed by the same
-/// factor.
+/// An estimate of how many more or fewer requests or jobs the candidate handled than the baseline. It is derived from the functions whose
+/// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkChange {
-    /// The estimate, as a fraction of the baseline's work.
+    /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
     pub low: f64,
@@ -178,13 +181,14 @@ pub struct WorkChange {
     pub high: f64,
 }
 
-/// The largest growth that is not a proven regression.
+/// The largest growth of a function's cost that may be a regression, but that the profiles do not prove to be one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Suspicion {
     /// The function whose cost grew.
     pub function: String,
-    /// The growth as a fraction of the baseline's total: for the same work, or as measured if `work_change` is `None`.
+    /// The growth as a fraction of the baseline's total cost. It is corrected for more or fewer requests, unless the comparison's
+    /// `work_change` is `None`.
     pub growth: f64,
     /// The growth formatted for display.
     pub text: String,
@@ -192,53 +196,55 @@ pub struct Suspicion {
     pub explanation: Explanation,
     /// Whether there were enough profiles for a test.
     pub is_tested: bool,
-    /// If the growth was tested, the factor by which the number of profiles must grow for a decision. `None` if more
+    /// How many times as many profiles would be needed to confirm or dismiss the growth. `None` if the growth was not tested, or if more
     /// profiles would not help.
     pub profiles_factor: Option<f64>,
 }
 
-/// The result of a comparison. Changes are fractions, so that `(1 + total) = (1 + work) × (1 + same_work)`.
+/// The result of comparing a baseline with a candidate. *Work* means the number of requests or jobs that were handled. Changes are
+/// fractions, and `(1 + total_change) = (1 + work_change) × (1 + same_work_change)`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.
     pub summary: String,
-    /// Whether the own or the total cost was compared.
+    /// Which cost of each function was compared: its self cost (`own`), or its cost including callees (`total`).
     pub by: FunctionValue,
-    /// One minus the probability of any false alarm.
+    /// The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
-    /// Whether both sides are known to have done the same work.
+    /// Whether the baseline and the candidate are known to have had the same load, as in a benchmark.
     pub same_load: bool,
-    /// Whether values and amounts are those of one process.
+    /// Whether the costs in this result are averages per process, instead of sums over all processes.
     pub per_process: bool,
-    /// Whether values and amounts are sums per profile.
+    /// Whether the costs in this result are average sums per profile, instead of rates per second.
     pub per_profile: bool,
-    /// The unit of values and amounts.
+    /// The unit of the costs in this result (the fields `value` and `amount`), such as `cores`.
     pub value_unit: String,
     /// The profiles before the change.
     pub baseline: Side,
     /// The profiles after the change.
     pub candidate: Side,
-    /// The change of the total. `None` if a side has no profiles or the baseline has no cost; `work_change` and
-    /// `same_work_change` are then `None` too.
+    /// The relative change of the total cost. `None` if the baseline or the candidate has no profiles, or if the baseline has no cost.
+    /// `work_change` and `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
-    /// The part of the change that is explained by more, less or different work. If `work` is unknown or too uncertain,
-    /// this field and `same_work_change` are `None`.
+    /// The part of the change in total cost that is explained by more, fewer or different requests. If the estimate in `work` is missing or
+    /// too uncertain, this field and `same_work_change` are `None`.
     pub work_change: Option<f64>,
-    /// The change of the total for the same work.
+    /// The relative change of the total cost that remains after correcting for more or fewer requests.
     pub same_work_change: Option<f64>,
-    /// The estimated change of work with its confidence interval. `None` if the profiles do not support an estimate, or
-    /// if the load is the same.
+    /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
+    /// estimate, or if `same_load` is set.
     pub work: Option<WorkChange>,
     /// The part of `same_work_change` that is in functions with a statistically significant change.
     pub confirmed_change: Option<f64>,
-    /// The fraction of the cost that the stack filter has removed. It is the larger of the two sides' fractions.
+    /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
     pub filtered_out: f64,
-    /// Whether the total changed by more than its noise. That is tested only under the same load.
+    /// Whether the change of the total cost is statistically significant. That is tested only if `same_load` is set.
     pub total_changed: bool,
     /// Number of functions that were tested.
     pub tested: usize,
-    /// The functions that changed, largest change for the same work first, truncated to the limit.
+    /// The functions with a statistically significant change, truncated to the limit. The largest change comes first, after correcting for
+    /// more or fewer requests.
     pub changed: Vec<Change>,
     /// Number of functions that changed, before truncation.
     pub changed_count: usize,
@@ -253,10 +259,10 @@ pub struct Comparison {
     pub left_out: usize,
     /// If requested, all functions, largest difference first, truncated to the limit.
     pub functions: Vec<FunctionShares>,
-    /// The functions that fail a gate, the one that explains most first. Without a test, their growth may be chance. Older servers
-    /// do not send this list.
+    /// The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If
+    /// there were too few profiles for a test, their growth may be chance. Older servers do not send this list.
     pub regressions: Option<Vec<Grown>>,
-    /// The functions that grew, but do not fail a gate.
+    /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
     pub excused: Vec<Excused>,
     /// The kind of request whose cost grew most, if the cause may simply be more requests.
     pub doubt: Option<Doubt>,
@@ -264,8 +270,8 @@ pub struct Comparison {
     pub suspicion: Option<Suspicion>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.
     pub ceiling: Option<Ceiling>,
-    /// Set for a regression that is not the first entry of `changed`, or that has an explanation. Two versions of a
-    /// service with enough history always have a verdict here.
+    /// The verdict on the candidate. It is set for a regression, unless the first grown function in `changed` already describes that
+    /// regression completely. If two versions of a service with enough earlier profiles are compared, it is also set for a pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseJudgement>,
     /// Caveats that help to interpret the result.

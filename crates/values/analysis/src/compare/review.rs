@@ -1,7 +1,7 @@
-//! Decides which of the functions that cost more are regressions, and which one to name.
+//! Decides which of the functions that cost more are regressions, and which function to report as the cause.
 //!
-//! Sizes and p-values come from the t-tests of the functions. The [`Contrast`] of the two sides supplies the reasons
-//! why a growth may not count, and chooses and explains the function to name.
+//! The size and the p-value of each growth come from the function's t-test. A [`Contrast`] of the baseline and the candidate supplies the
+//! reasons why a growth may not count. It also chooses the function to report, and explains its growth.
 
 use std::ops::Range;
 
@@ -28,23 +28,25 @@ use crate::judge::objection::Objection;
 use crate::judge::subject::Subject;
 use crate::reading::Measure;
 
-/// A release is judged if each side has this many seconds of profiles, and the baseline together with its history has twice as many.
+/// A new version is judged only if the baseline and the candidate each have this many seconds of profiles. The baseline and the profiles
+/// before it must together have twice as many.
 const RELEASE_SECONDS: f64 = 1800.0;
-/// The result lists at most this many regressions, and this many functions with an objection.
+/// The result lists at most this many regressions, and at most this many functions whose growth does not count as a regression.
 const LISTED_MAX: usize = 100;
-/// If the total grew by more than the work explains, a function that accounts for this fraction of that growth is
-/// mentioned even without a significant test.
+/// The total cost may grow by more than additional requests explain. A function that has at least this fraction of the unexplained growth
+/// is mentioned, even if its change is not statistically significant.
 const SUSPECT_SHARE: f64 = 0.5;
 
-/// Whether the sides are two versions of a service, with as many profiles as the background watch requires to judge a
-/// release.
+/// Whether the baseline and the candidate are two versions of a service, with enough profiles for a verdict on the release. The background
+/// check for findings requires the same amount.
 pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
 }
 
-/// Builds the contrast of the two sides. If `has_history` is false, the mix of work is assumed to be steady in the baseline.
+/// Prepares the baseline and the candidate in `table` for the search for regressions. If `has_history` is false, the baseline's mix of
+/// requests is assumed not to vary over time.
 pub(super) fn prepare_contrast<'a>(
     table: &'a Table,
     found: &Comparison,
@@ -52,7 +54,7 @@ pub(super) fn prepare_contrast<'a>(
     has_history: bool,
 ) -> Contrast<'a> {
     let mut slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
-    // Drop the first slice, because a process that is warming up does not show the usual mix of work.
+    // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
     let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
     let side = |side: usize| {
@@ -71,19 +73,21 @@ pub(super) fn prepare_contrast<'a>(
 /// Turns the functions that grew into the verdict of a comparison.
 pub(super) struct Review<'a, 'b> {
     pub(super) work: &'b Work<'a>,
-    /// The tests of the own and of the total costs.
+    /// The t-tests of the functions: first those of their self costs, then those of their costs including callees.
     pub(super) tests: &'b [FunctionTests; 2],
-    /// `None` unless the profiles measure time or allocations.
+    /// The baseline and the candidate, prepared for the search for regressions, and what they measure. `None` unless the profiles measure
+    /// time or allocations.
     pub(super) contrast: Option<(&'b Contrast<'a>, Subject)>,
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
     pub(super) change_min: f64,
-    /// The baseline's total in the unit that is shown. It converts fractions to amounts.
+    /// The baseline's total cost in the unit that is displayed. Multiplying a fraction by it gives an amount.
     pub(super) whole: f64,
 }
 
 impl<'a> Review<'a, '_> {
-    /// Fills `regressions`, `excused`, `release` and `suspicion`.
+    /// Decides which growths are regressions, and writes the result to the fields `regressions`, `excused`, `release` and `suspicion` of
+    /// `found`.
     pub(super) fn conclude(&self, found: &mut Comparison) {
         let blamed = self.sort_out_growth(found);
         let lead = self.choose_lead(&blamed[TOTAL]).filter(|_| found.tested > 0);
@@ -99,14 +103,14 @@ impl<'a> Review<'a, '_> {
         }
         found.regressions = Some(regressions);
         let explained = found.excused.iter().map(|excused| excused.function.clone()).collect();
-        // Without an estimate of the work, a release can neither fail nor pass.
+        // If the change in traffic is unknown, slower code cannot be told from more requests. A release can then neither fail nor pass.
         let can_pass = self.is_release && self.work.source != WorkSource::Unknown;
         found.release =
             regression.or(can_pass.then_some(pass)).map(|release| ReleaseJudgement { explained, ..release });
     }
 
-    /// Returns the functions whose own or total cost grew and counts as a regression. The other functions that grew are
-    /// added to `excused`.
+    /// Returns the functions whose growth counts as a regression: one list for self costs, and one for costs including callees. The other
+    /// functions that grew are added to `found.excused`.
     fn sort_out_growth(&self, found: &mut Comparison) -> [Vec<Estimate>; 2] {
         let objection_to_all = self.object_to_all(found);
         let shown = position(found.by);
@@ -133,7 +137,7 @@ impl<'a> Review<'a, '_> {
             growth: lead.growth,
             explanation: None,
         }));
-        // Callers grow with their callees, so they come after all own costs.
+        // List the growths of self costs first. The second list includes callees, so it also has every caller of a slower function.
         for mut estimates in blamed {
             estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
@@ -146,14 +150,15 @@ impl<'a> Review<'a, '_> {
         listed
     }
 
-    /// Returns an objection that applies to all functions at once, so that no single function can be blamed.
+    /// Returns a reason for which no single function can be blamed, if there is one. Either the change in traffic is unknown, or all
+    /// functions grew by the same factor.
     fn object_to_all(&self, found: &Comparison) -> Option<Objection> {
         let total_change = found.total_change?;
         match self.work.source {
             WorkSource::Controls => None,
             WorkSource::Unknown => Some(Objection::UnclearWork),
-            // Do not excuse the functions if the total has not changed significantly, because the gate would then pass.
-            // New code cannot be explained by a slower machine either.
+            // If the total cost has not changed significantly, it cannot fail a CI check. Excusing all functions as well would let a real
+            // regression pass. Nor are they excused if there is new code, because a slower machine cannot explain that.
             WorkSource::SameLoad if found.tested > 0 && !found.total_changed => None,
             WorkSource::SameLoad if self.contrast.is_some_and(|(contrast, _)| contrast.has_new_code()) => None,
             WorkSource::SameLoad => {
@@ -166,7 +171,8 @@ impl<'a> Review<'a, '_> {
         }
     }
 
-    /// Converts an estimate to a suspect. Returns `None` for a function that is too small to have call paths.
+    /// Converts a function's estimated change into its actual and expected samples in the candidate. Returns `None` if the function costs
+    /// too little to be in the tree of call paths.
     fn to_suspect(&self, estimate: Estimate) -> Option<SuspectFunction<'a>> {
         let table = self.work.table;
         let function = table.call_paths.find(&table.functions[estimate.function].0)?;
@@ -174,8 +180,8 @@ impl<'a> Review<'a, '_> {
         Some(SuspectFunction { function, growth: growth.times(estimate.growth * table.totals[0]) })
     }
 
-    /// The reverse of [`Self::to_suspect`]. If several files have a function with this name, the one that grew most is
-    /// returned.
+    /// Looks up the estimated change of `function`, including its callees. If several source files have a function with this name, the one
+    /// that grew most is returned.
     fn to_estimate(&self, function: &Function) -> Option<Estimate> {
         let table = self.work.table;
         let is_namesake = |estimate: &Estimate| {
@@ -200,12 +206,13 @@ impl<'a> Review<'a, '_> {
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
-            // The rest of the handlers must have saved more than sampling explains.
+            // The other code of the same request handlers must have become cheaper, by more than sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
             let saving = growth.excess() - net.excess();
             net.excess() < SHOWN_FRACTION_MIN * growth.excess() && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
-        // Under the same load, only the speed of the machine can have fallen, which is less likely than a fall of the traffic.
+        // The function can seem to have grown because one large function beside it became faster. Under the same load that is more
+        // plausible, because the alternative is a faster machine and not just less traffic. So a smaller function suffices.
         let dominant = if same_load { 0.5 } else { DOMINANT_SHARE };
         let has_faster_neighbour = || {
             self.work.kinds[0].controls >= ROBUST_COUNT_MIN
@@ -239,7 +246,7 @@ impl<'a> Review<'a, '_> {
         contrast.choose_leads(narrow).into_iter().next()
     }
 
-    /// The name of a function as the profiles have it, which can include a file.
+    /// Returns the name of a function as it is stored in the profiles. That name can include a source file.
     fn name_in_profiles(&self, function: &Function) -> String {
         self.to_estimate(function).map_or_else(|| function.name.clone(), |estimate| self.work.name(estimate))
     }
@@ -266,18 +273,18 @@ impl<'a> Review<'a, '_> {
         })
     }
 
-    /// Lists the total costs whose growth is worth mentioning, although it is not a proven regression.
+    /// Lists the functions whose growth (including callees) is worth mentioning, although it is not a proven regression.
     fn list_unproven(&self, found: &Comparison) -> Vec<Estimate> {
         let tests = &self.tests[TOTAL];
         let has_precise_work = found.work_change.is_some();
-        // If the total grew by more than the work explains, mention the functions that account for most of that growth.
+        // If the total cost grew by more than additional requests explain, mention the functions that account for most of that growth.
         let unexplained = found.same_work_change.or(found.total_change).unwrap_or_default();
         let has_much_of_it = |estimate: &Estimate| {
             let change = if has_precise_work { estimate.change() } else { self.work.undo_estimate(*estimate) };
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
         };
-        // A finding of the background watch links to this comparison, so the comparison must name any function that the
-        // watch could report.
+        // Findings of the background check link to this comparison. So the comparison must mention every function that this check could
+        // report.
         let reportable = match self.contrast {
             Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),
@@ -300,8 +307,8 @@ impl<'a> Review<'a, '_> {
         unproven
     }
 
-    /// Returns the largest growth that is not statistically significant, unless `regression` includes that growth or is
-    /// larger.
+    /// Returns the largest growth that is not a proven regression. Returns `None` if the proven `regression` is larger, or already includes
+    /// that growth.
     fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<Suspicion> {
         found.total_change?;
         let (contrast, _) = self.contrast?;
@@ -310,7 +317,7 @@ impl<'a> Review<'a, '_> {
         if self.object_to_all(found) == Some(Objection::AllAlike) && !contrast.is_inner_own_code(lead.function) {
             return None;
         }
-        // Without a test, the summary lists the largest differences anyway.
+        // If no function was tested, the summary already lists the largest differences. Do not mention the first of them twice.
         let function = self.name_in_profiles(lead.function);
         let is_listed = found.unjudged.first().is_some_and(|row| row.function == function);
         if is_listed && found.tested == 0 && found.work_change.is_some() {
@@ -339,13 +346,13 @@ impl<'a> Review<'a, '_> {
         })
     }
 
-    /// Returns the largest growth that the noise allows in any function.
+    /// Returns the largest growth that could be hidden in the noise: the highest upper end among the confidence intervals of the functions.
     pub(super) fn find_ceiling(&self, found: &Comparison) -> Option<Ceiling> {
         let reach = |test: &FunctionTest| test.result.difference + 2.0 * test.result.error;
         let mut tests = Vec::from_iter(&self.tests[TOTAL].tested);
         tests.sort_by(|left, right| reach(right).total_cmp(&reach(left)));
-        // Growth that is significant but excused would only be confirmed by more profiles, so it must not keep a gate
-        // undecided.
+        // Skip functions whose growth is significant but does not count as a regression. More profiles would only confirm that growth, so
+        // it would keep a CI check undecided forever.
         let is_excused = |test: &&FunctionTest| {
             let has_grown = test.result.difference > 0.0 && test.result.p < 1.0 - found.confidence;
             has_grown && self.object(test.estimate, found.same_load).is_some()
@@ -355,8 +362,8 @@ impl<'a> Review<'a, '_> {
     }
 }
 
-/// Whether the first row of `changed` that grew already describes the regression completely. The summary then names
-/// that row instead.
+/// Whether the first grown function in `found.changed` already describes the regression completely. If so, the summary names that function,
+/// and needs no separate sentence about the regression.
 fn is_first_row(regression: &ReleaseJudgement, found: &Comparison) -> bool {
     let mut rows =
         found.changed.iter().filter(|row| found.by == FunctionValue::Own || row.function == regression.function);

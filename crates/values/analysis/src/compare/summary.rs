@@ -1,6 +1,7 @@
-//! States a comparison in a few sentences. What was measured comes first, and what was estimated follows.
+//! Summarises a comparison in a few sentences. What was measured comes first, and what was estimated follows.
 //!
-//! The order is: the total, the work, the cost for the same work, and the growth that is not proven.
+//! The summary states the change of the total cost, then the change in traffic, and then the cost corrected for traffic. Any growth that is
+//! not proven comes last.
 
 use flamelake_model::function_series::FunctionValue;
 
@@ -16,15 +17,15 @@ use crate::reading::Note;
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
-/// A function explains the change of a caller if it has this fraction of it.
+/// A function is taken as the cause of its caller's change in cost if its own change is at least this fraction of the caller's.
 const EXPLAINS: f64 = 0.6;
-/// Without a test, only a change of this fraction of the total is worth naming.
+/// If there are too few profiles for a test, the summary names only functions that changed by at least this fraction of the total cost.
 const UNTESTED_MIN: f64 = 0.005;
 /// The summary mentions the stack filter if it has removed at least this fraction of the cost.
 const FILTER_NOTED: f64 = 0.5;
-/// The summary suggests collecting more profiles only if at most this many times as many would decide.
+/// The summary suggests collecting more profiles only if a decision needs at most this many times the current number of profiles.
 const PROFILES_FACTOR_MAX: f64 = 100.0;
-/// Relative changes of work or cost below this fraction are too small for the summary to mention.
+/// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
 
 impl SameWork {
@@ -39,7 +40,8 @@ impl SameWork {
 }
 
 impl Comparison {
-    /// Writes the summary. `quote` escapes the names of functions and sides for the caller's output format.
+    /// Returns the summary of the comparison in a few sentences. `quote` escapes the names of functions and versions for the caller's
+    /// output format.
     pub fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
         let Some(total) = self.total_change else {
             return match (self.baseline.profiles, self.candidate.profiles) {
@@ -56,7 +58,7 @@ impl Comparison {
 
         if let Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, explanation, .. }) = &self.release {
             let explanation = explanation.describe(function, &quote);
-            // If there is both a regression and a suspicion, the suspicion is the larger growth, so it comes first.
+            // An unproven growth is reported beside a proven regression only if it is the larger of the two. So mention it first.
             sentences.extend(suspicion);
             sentences.push(format!("This is a regression: {} {detail}{explanation}.", quote(function)));
             sentences.extend(doubt);
@@ -87,7 +89,8 @@ impl Comparison {
         sentences.join(" ")
     }
 
-    /// Whether the change of work is unknown, so that the rows show raw costs that are not corrected for it.
+    /// Whether the listed costs are raw measurements. That is so if the change in traffic is unknown, so that the costs cannot be corrected
+    /// for it.
     pub fn is_as_measured(&self) -> bool {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
@@ -121,7 +124,7 @@ impl Comparison {
             // The total has changed significantly, so the growth is real and needs no caveat.
             _ if self.total_changed => String::new(),
             _ if self.is_as_measured() => " That is more work or slower code.".to_owned(),
-            // No function was tested, and the summary has its own sentence for that.
+            // No function was tested. The summary reports that in a separate sentence, so no caveat is needed here.
             (false, _) if self.tested == 0 => String::new(),
             (false, _) => format!(" It is in too few {noun} to rule out chance."),
             (true, Some(factor @ ..=PROFILES_FACTOR_MAX)) => {
@@ -149,13 +152,14 @@ impl Comparison {
         }
     }
 
-    /// The change that the summary states for the same work. Older servers send it as `same_work_change`.
+    /// Returns the relative change of cost that the summary states, corrected for traffic. Older servers send no `confirmed_change`, so
+    /// `same_work_change` is the fallback.
     fn confirmed(&self) -> f64 {
         self.confirmed_change.or(self.same_work_change).unwrap_or_default()
     }
 
-    /// Returns the function that the summary names for a regression or a suspicion, with its explanation. The caller
-    /// uses this to add the source line.
+    /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
+    /// adds the source line to that explanation.
     pub fn find_lead_mut(&mut self) -> Option<(&str, &mut Explanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
@@ -170,8 +174,8 @@ impl Comparison {
         self.excused.iter().any(|excused| excused.objection == Objection::AllAlike)
     }
 
-    /// Whether an apparent increase in work could instead be code that became uniformly slower. Profiles do not count
-    /// requests, so they cannot distinguish the two if each process is busier.
+    /// Whether what looks like more requests could instead be code that became slower everywhere. Profiles do not count requests, so both
+    /// look the same: each process is busier.
     fn may_be_slower_as_a_whole(&self) -> bool {
         let [before, after] = [&self.baseline, &self.candidate].map(|side| side.reading.per_process);
         let is_busier = self.per_profile || after > (1.0 + WORK_NOTED) * before;
@@ -179,13 +183,13 @@ impl Comparison {
         is_busier && !has_other_reason && self.work_change.is_some_and(|work| work >= WORK_NOTED)
     }
 
-    /// Whether the regression is garbage collection.
+    /// Whether the reported regression is caused by garbage collection.
     pub fn blames_collector(&self) -> bool {
         self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(RuntimeWork::GarbageCollection))
     }
 
-    /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` compares the
-    /// allocation profiles of the same two sides.
+    /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` is a comparison of the allocation
+    /// profiles of the same baseline and candidate.
     pub fn explain_collector(&mut self, allocations: &Self) {
         let text = match (allocations.total_change, allocations.find_regression(WORK_NOTED)) {
             (None, _) => return,
@@ -201,8 +205,8 @@ impl Comparison {
         self.notes.push(Note::new("allocations", text));
     }
 
-    /// Returns the suffix that gives an amount its scope, such as ` per pod`. It is empty if there is only one pod or
-    /// profile.
+    /// Returns the suffix that says what an amount refers to: ` per profile`, ` per pod` or ` for all pods`. It is empty if there is only
+    /// one pod or profile.
     pub fn describe_scope(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
@@ -238,12 +242,13 @@ impl Comparison {
         let change = self.confirmed();
         let (named, count) = self.choose_named(change);
         let has_wide_work = self.work.is_some() && self.work_change.is_none();
-        // Untested changes depend on the estimate of the work, so do not list them if that estimate is imprecise.
+        // If the estimate of the change in traffic is imprecise, so are the costs that were corrected with it. Then mention only changes
+        // that a test has confirmed.
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // Prefer the suspicion: it names the service's own code, whereas the rows would name the library functions that
-        // this code calls.
+        // Leave this to the sentence about the suspected regression. That sentence names a function of the service itself, whereas this one
+        // would name the library functions that it calls.
         if self.suspicion.is_some() && (self.is_as_measured() || self.tested == 0) {
             return None;
         }
@@ -277,7 +282,7 @@ impl Comparison {
         })
     }
 
-    /// Returns the functions that best explain `change`, and the number of functions that changed.
+    /// Returns the functions that best explain `change`, the overall change of cost. Also returns how many functions changed in all.
     fn choose_named(&self, change: f64) -> (Vec<(&str, &SameWork)>, usize) {
         let mut all: Vec<(&str, &SameWork)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),

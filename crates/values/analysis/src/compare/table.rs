@@ -1,5 +1,5 @@
-//! The costs of call paths and functions on both sides of a comparison: in total, per time slice and per process. All
-//! trees are mapped onto one shared set of paths, so names are matched only once.
+//! The costs of call paths and functions in the baseline and the candidate of a comparison: in total, per time slice and per process. All
+//! call trees are mapped onto one shared tree of paths, so function names are matched only once.
 
 mod function_trie;
 
@@ -15,66 +15,67 @@ use crate::judge::own_code::OwnCode;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
 
-/// A side is read in at most this many slices of time.
+/// The time range of the baseline, and that of the candidate, is each divided into at most this many slices.
 pub const SLICES_MAX: usize = 32;
 /// Only this many of the costliest functions are tested.
 const TESTED_MAX: usize = 1_000;
 /// The estimated memory use of one function, including its names.
 const FUNCTION_BYTES: usize = 512;
-/// The estimated memory use of one shared path in the indexes.
+/// The estimated bytes that the table's indexes use for each call path.
 const PATH_BYTES: usize = 56;
 /// Shares are added up as fixed-point integers, in which this value represents a share of 1.
 const WHOLE: f64 = (1_u64 << 60) as f64;
 pub(super) const OWN: usize = 0;
 pub(super) const TOTAL: usize = 1;
 
-/// Identifies the subset of profiles that a row of the table contains. Side 0 is the baseline, and side 1 the
-/// candidate.
+/// Identifies the subset of profiles that a row of a comparison's table contains. The number in a variant is 0 for the baseline, and 1 for
+/// the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Row {
-    /// The next slice of the time before the baseline.
+    /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
     History,
-    /// The next slice of a side's time.
+    /// One time slice of the baseline (0) or of the candidate (1). Slices are added oldest first.
     Slice(usize),
-    /// One process of a side.
+    /// One process of the baseline (0) or of the candidate (1).
     Process(usize),
 }
 
-/// The own or the total cost of a function.
+/// One of the two costs of a function: its self cost, or its cost including callees.
 #[derive(Debug, Default)]
 pub(super) struct FunctionCost {
-    /// The function's exact share of each side's total.
+    /// The function's exact share of the total cost, in the baseline and in the candidate.
     pub(super) shares: [f64; 2],
-    /// The function's samples on each side, without the profiler's overhead. The samples of a replaced function count
-    /// as its caller's own.
+    /// The function's number of samples in the baseline and in the candidate, without the profiler's overhead. If a function was renamed or
+    /// replaced between the two, its samples count as self cost of its caller.
     pub(super) samples: [f64; 2],
-    /// The function's samples in each row of the table, or `None` if the function is not tested.
+    /// The function's number of samples in each row (time slice or process) of the table, or `None` if the function is not tested.
     pub(super) rows: Option<Vec<f64>>,
 }
 
-/// The numbers that a comparison is computed from.
+/// The sample counts from which a comparison is computed. They are kept per call path and per function, with one row for each time slice or
+/// process.
 #[derive(Debug)]
 pub struct Table {
     pub(super) call_paths: CallPaths,
     pub(super) columns: [CostColumn; 2],
-    /// The samples of each side, with the profiler's overhead.
+    /// The total number of samples in the baseline and in the candidate, including the profiler's overhead.
     pub(super) totals: [f64; 2],
-    /// The rows, each with its samples and the total running time of its processes in milliseconds. Rows without
-    /// samples are not stored.
+    /// One entry per time slice or process: which one it is, its samples per call path, and the total running time of its processes in
+    /// milliseconds. Entries without samples are not stored.
     pub(super) rows: Vec<(Row, CostColumn, i64)>,
-    /// The name, own cost and total cost of each function. The last entry combines all functions of the garbage
+    /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
     paths: CommonPaths,
-    /// Where each common path is in `call_paths`.
+    /// For each path in `paths`, the corresponding node in `call_paths`, which keeps only the paths with a notable cost.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
-    /// A trie with only the calls of the functions whose total cost is tested. It is built for the first row, and
-    /// rebuilt when a row adds new paths.
+    /// A smaller version of `trie`, with only the functions whose cost including callees is tested. It is built when the first row is
+    /// added, and rebuilt when a row brings new call paths.
     tested: Option<FunctionTrie>,
-    /// The common paths of each side, with their own shares.
+    /// For the baseline and the candidate: each path's index in `paths`, and its self cost as a fixed-point share of the total.
     path_shares: [Vec<(u32, i64)>; 2],
     pub(super) own_code: OwnCode,
 }
@@ -84,8 +85,8 @@ pub(super) fn position(by: FunctionValue) -> usize {
 }
 
 impl Table {
-    /// Creates a table without rows from the trees of both sides, each tree with its weight. `usual_sample` is the
-    /// stored value of one sample with most profilers.
+    /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
+    /// weight beside it. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub fn new(sides: &[Vec<(TreeSet, f64)>; 2], usual_sample: f64) -> Self {
         let mut paths = CommonPaths::default();
         let mut sums = [vec![0_i64], vec![0]];
@@ -94,7 +95,8 @@ impl Table {
             let mut values = paths.add_tree_set(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
-            // The stored values of a path are added up first, so that the result does not depend on where they were stored.
+            // Add up the integer values of each path before weighting them. Otherwise rounding would depend on how the profiles are
+            // distributed in storage.
             values.sort_by_key(|(path, _)| *path);
             for same in values.chunk_by(|left, right| left.0 == right.0).filter(|same| same[0].0 != ROOT) {
                 let at = same[0].0 as usize;
@@ -117,8 +119,8 @@ impl Table {
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
-        // Shares are computed without replacements, so that they stay exact. Only the sample counts of replaced
-        // functions move to their callers.
+        // For the tests, the samples of a renamed or replaced function count as its caller's. The displayed shares must stay exact, so they
+        // are computed with a second trie that moves nothing.
         let none = Replacements::default();
         let all = vec![true; functions.len()];
         let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
@@ -146,7 +148,7 @@ impl Table {
             let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
             let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
             let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
-            // The combined entry for the garbage collector is not in the trie, so take its share from its samples.
+            // The last entry combines all functions of the garbage collector. The trie has no node for it, so copy its share from `judged`.
             shares[judged.len() - 1] = judged[judged.len() - 1];
             for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
@@ -164,14 +166,14 @@ impl Table {
         table
     }
 
-    /// Sets the functions of the candidate that are the program's own code. Without this call, own code is guessed from
-    /// function names.
+    /// Sets which functions of the candidate the program's authors wrote, as opposed to libraries and the runtime. Without this call, that
+    /// is guessed from function names.
     pub fn set_own_code(&mut self, own_code: OwnCode) {
         self.own_code = own_code;
     }
 
-    /// Returns the own and the total value of each function, given the values of the shared paths. A path counts only
-    /// if `is_wanted` accepts its node in the call paths, so the profiler's overhead never counts.
+    /// Returns each function's self value and its value including callees. `values` holds the self value of each call path. A path counts
+    /// only if `is_wanted` accepts its node in `call_paths`. The profiler's overhead has no node, so it never counts.
     fn add_up(&self, trie: &FunctionTrie, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
         let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node as usize);
         let wanted =
@@ -184,14 +186,15 @@ impl Table {
         sums
     }
 
-    /// Returns the own and the total samples of each function on one side, counting only the nodes that `is_wanted`
-    /// accepts.
+    /// Returns each function's samples, without and with its callees, in the baseline (`side` 0) or the candidate (`side` 1). Only the call
+    /// tree nodes that `is_wanted` accepts are counted.
     pub(super) fn count_samples_in(&self, side: usize, is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
         let sums = self.add_up(&self.trie, &self.path_shares[side], is_wanted);
         sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[side])).collect()
     }
 
-    /// Adds a row with a subset of the profiles. `process_ms` is the total running time of their processes.
+    /// Adds a row for one time slice or one process, whose call trees are `parts`. `process_ms` is the total running time of the processes
+    /// in the row.
     pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
         let paths = self.paths.paths();
@@ -221,8 +224,8 @@ impl Table {
         paths + self.functions.len() * FUNCTION_BYTES + 4 * SLICES_MAX * row * size_of::<f64>()
     }
 
-    /// Lists the functions that have any cost, in descending order of the larger of their two shares. Ties are ordered
-    /// by name.
+    /// Returns the indexes of all functions that have a cost, costliest first. A function is ranked by its share in the baseline or in the
+    /// candidate, whichever is larger. Ties are ordered by name.
     pub(super) fn rank(&self, by: usize) -> Vec<usize> {
         let size = |at: usize| {
             let FunctionCost { shares, samples, .. } = &self.functions[at].1[by];
@@ -234,8 +237,8 @@ impl Table {
         ranked
     }
 
-    /// Returns how often the average stack passes a call that costs clearly less than its caller. The calls between two
-    /// such branchings have nearly the same samples, so their tests are not independent.
+    /// Returns how many branchings the average stack passes. A branching is a call that costs clearly less than its caller. The functions
+    /// between two branchings have nearly the same samples, so their tests are not independent.
     pub(super) fn count_branchings(&self) -> f64 {
         let cost = |node: usize| self.columns.iter().map(|it| it.cost_of(&self.call_paths.subtree(node))).sum::<f64>();
         let branches =
@@ -252,8 +255,8 @@ impl Table {
     }
 }
 
-/// Lists the names on the paths to all nodes that have a value. Each name comes with a bit mask of the sides on which
-/// it occurs.
+/// Lists the function names that occur in any stack with a value. Each name comes with a bit mask: 1 if it occurs in the baseline, plus 2
+/// if it occurs in the candidate.
 fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a str, u8)> {
     let mut of_nodes =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
@@ -265,8 +268,8 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
     paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
 }
 
-/// Assigns a number to each function. Names that differ only in a line number or an address are one function, which
-/// keeps its stored name unless one side has several names for it.
+/// Assigns a number to each function. Names that differ only in a line number or an address count as one function. It is displayed under
+/// its stored name, or without those details if the baseline or the candidate has several variants.
 fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
     let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
     all.sort_unstable();

@@ -1,4 +1,4 @@
-//! Computes the total of each side of a comparison, either for all processes together, per process or per profile.
+//! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
 use super::observations::{ComparisonSetup, Observations};
 use super::result::{Comparison, Side};
@@ -7,10 +7,12 @@ use crate::reading::{Measure, Note, Reading};
 
 /// Process counts that differ by less than this fraction are treated as equal.
 const PROCESSES_TOLERANCE: f64 = 0.01;
-/// Under the same load, the result gets a note if the durations of the sides differ by more than this fraction.
+/// If the load is said to be the same, the baseline and the candidate should last equally long. The result gets a note if their durations
+/// differ by more than this fraction.
 const LENGTH_TOLERANCE: f64 = 0.1;
 
-/// Returns a comparison that has only its sides, their unit and the change of the total.
+/// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
+/// functions yet.
 pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup, same_load: bool) -> Comparison {
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
     let present: Vec<&Reading> = readings.iter().filter(|reading| reading.profiles > 0).collect();

@@ -1,7 +1,8 @@
-//! Estimates the change of work from unchanged call paths, and divides each function's cost by it.
+//! Estimates how the workload (the number of requests or jobs, here called *work*) changed, and divides each function's cost by that
+//! change. The estimate comes from *controls*: call paths whose code is presumed unchanged.
 //!
-//! All growths in this file are ratios of sample counts, candidate to baseline. The sides can differ in length, so an unchanged load
-//! has a ratio other than 1. That ratio is called `unchanged`.
+//! Every growth in this file is the candidate's number of samples divided by the baseline's. If the candidate covers twice as much time,
+//! that ratio is 2 even under a constant load. The ratio for a constant load is called `unchanged`.
 
 use std::ops::Range;
 
@@ -12,23 +13,23 @@ use crate::judge::growth::CostGrowth;
 use crate::judge::kinds::WorkKind;
 use crate::judge::noise::{ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, Variance, WeightedLevels};
 
-/// The work is estimated only if the call paths that both sides have make up this fraction of the baseline's cost.
+/// The change in traffic is estimated only if enough code survived. The call paths that still occur in the candidate must have at least
+/// this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
-/// Minimum number of controls for a kind of work that was learnt from the history. With fewer, one changed function
-/// could be mistaken for a change of the work.
+/// The traffic of one kind of request is estimated from groups of call paths that are presumed unchanged. A kind that was learnt from
+/// earlier profiles needs this many groups. With fewer, one changed function could be mistaken for a change in traffic.
 const KIND_CONTROLS_MIN: usize = 3;
 
-/// The cost of a function on both sides, corrected for the change of work.
+/// The cost of a function in the baseline and in the candidate, corrected for the change in traffic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
     /// The index of the function in the table.
     pub(super) function: usize,
     /// The function's cost in the baseline, as a fraction of the baseline's total.
     pub(super) before: f64,
-    /// The function's cost in the candidate, scaled to the baseline's amount of work, as a fraction of the baseline's
-    /// total.
+    /// What the function would cost in the candidate with the baseline's traffic, as a fraction of the baseline's total.
     pub(super) after: f64,
-    /// The factor by which the function's work grew.
+    /// The factor by which the number of requests that run this function grew, from the baseline to the candidate.
     pub(super) growth: f64,
 }
 
@@ -42,25 +43,25 @@ impl Estimate {
     }
 }
 
-/// How the work of one kind changed.
+/// How the number of requests or jobs of one kind changed from the baseline to the candidate.
 pub(super) struct KindGrowth {
-    /// The work as a multiple of the baseline's.
+    /// The number of such requests in the candidate, as a multiple of their number in the baseline.
     pub(super) growth: f64,
     /// The relative variance of `growth` that sampling causes.
     pub(super) sampling: f64,
     /// The relative variance of `growth` from causes other than sampling.
     pub(super) variance: f64,
-    /// The work in each row of the table.
+    /// The number of such requests in each row (time slice or process) of the table, in an arbitrary unit.
     pub(super) rows: Vec<f64>,
-    /// The number of bundles of controls from which `growth` was estimated.
+    /// `growth` is estimated from groups of call paths that are presumed unchanged. This is the number of those groups.
     pub(super) controls: usize,
 }
 
-/// How the change of the overall work was determined.
+/// How the overall change in traffic between the baseline and the candidate was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkSource {
-    /// The change is estimated from controls (call paths that are presumed unchanged). Under the same load, they
-    /// measure the speed of the machine.
+    /// The change is estimated from controls (call paths that are presumed unchanged). If the load is known to be the same, the estimate
+    /// reflects a faster or slower machine instead.
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
@@ -68,37 +69,42 @@ pub(super) enum WorkSource {
     Unknown,
 }
 
-/// The inputs for estimating the change of work.
+/// The inputs for estimating how the traffic changed between the baseline and the candidate.
 pub(super) struct WorkEvidence<'a> {
-    /// The kinds of work that get a separate estimate.
+    /// The kinds of request, such as those of one route, whose traffic is estimated separately.
     pub(super) kinds: &'a [WorkKind],
-    /// The paths of the largest regression, which must not serve as controls. `None` if none was searched for.
+    /// The call paths of the largest regression. Their code has changed, so they must not be used to estimate the traffic. `None` if no
+    /// regression was searched for.
     pub(super) regression: Option<&'a [Range<usize>]>,
     /// The ratio of the candidate's samples to the baseline's if neither the load nor the code had changed.
     pub(super) unchanged: f64,
-    /// Set if the user has said that the load is the same. It is the logarithm of the largest factor by which the speed of the machine can
-    /// differ.
+    /// Limits how much faster or slower the machine can have been, as the natural logarithm of the factor. It is set only if the user has
+    /// said that the load is the same.
     pub(super) machine_reach: Option<f64>,
 }
 
-/// The estimated change of work between the two sides, overall and for each kind of work.
+/// The estimated change in traffic from the baseline to the candidate, both overall and for each kind of request.
 pub(super) struct Work<'a> {
     pub(super) table: &'a Table,
     pub(super) source: WorkSource,
     pub(super) unchanged: f64,
-    /// The growth of each kind of work. The first entry is for all work together, and also applies to kinds without controls.
+    /// The growth in traffic of each kind of request. The first entry is for all traffic together. It also applies to kinds that have too
+    /// little unchanged code for a separate estimate.
     pub(super) kinds: Vec<KindGrowth>,
-    /// Whether tested functions ignore the first slice of each side, in which the processes are still warming up.
+    /// Whether the costs of tested functions leave out the first time slice of the baseline and of the candidate. The processes are still
+    /// warming up in that slice.
     pub(super) skips_warm_up: bool,
-    /// For each node of the call paths, its position in `kinds`.
+    /// For each node of the call tree, the index in `kinds` of the kind of request that it serves.
     kind_of_node: Vec<usize>,
-    /// For the own and the total cost of each function: the kinds in which it has samples in the baseline, with their number.
+    /// How each function's samples in the baseline are distributed over the kinds of request, as pairs of an index in `kinds` and a count.
+    /// There is one list for the self cost, and one for the cost including callees.
     samples: Vec<[Vec<(usize, f64)>; 2]>,
-    /// The functions that have little of their own cost within the regression or the background work of the runtime.
+    /// The indexes of the functions that are presumed unchanged. At most a tenth of their self cost is below the regression, or in
+    /// background tasks of the runtime such as garbage collection.
     pub(super) controls: Vec<usize>,
 }
 
-/// Estimates the growth of work from the call paths that are not part of the regression.
+/// Estimates the growth in traffic from the call paths that are not part of the regression.
 struct ControlReader<'a> {
     table: &'a Table,
     evidence: &'a WorkEvidence<'a>,
@@ -106,7 +112,8 @@ struct ControlReader<'a> {
 }
 
 impl ControlReader<'_> {
-    /// Estimates the growth of the work in `paths`. Returns `None` if they have fewer than `least` bundles of controls.
+    /// Estimates the growth in traffic from the call paths `paths`, which are cut into groups of about equal cost. Returns `None` if that
+    /// gives fewer than `least` groups.
     fn measure(&self, paths: &[Range<usize>], least: usize) -> Option<KindGrowth> {
         let [before, after] = &self.table.columns;
         let mut controls = Controls::from_paths(&intersect(paths, &self.outside_regression), [before, after]);
@@ -126,7 +133,7 @@ impl ControlReader<'_> {
         })
     }
 
-    /// Estimates the growth of all work together. Returns `None` if there are too few reliable controls.
+    /// Estimates the growth of all traffic together. Returns `None` if too few call paths can be presumed unchanged.
     fn measure_all(&self) -> Option<KindGrowth> {
         let [before, after] = &self.table.columns;
         let common_cost = Controls::from_paths(&self.outside_regression, [before, after]).cost();
@@ -139,8 +146,8 @@ impl ControlReader<'_> {
         let distance_from_unchanged = (all.growth / self.evidence.unchanged).ln().abs();
         let is_supported = match self.evidence.machine_reach {
             Some(reach) => all.controls >= ROBUST_COUNT_MIN && distance_from_unchanged < reach,
-            // A single control cannot show a change of the work, because its own code may have changed. But it can confirm that the load is
-            // unchanged.
+            // If a single group of call paths grew, the cause can be more traffic or slower code. So one group is accepted only if it shows
+            // that the load stayed the same.
             None => all.controls > 1 || distance_from_unchanged < RATIO_TOLERANCE,
         };
         if self.evidence.regression.is_none() && all.controls >= ROBUST_COUNT_MIN {
@@ -149,8 +156,8 @@ impl ControlReader<'_> {
         is_supported.then_some(all)
     }
 
-    /// Re-estimates the growth with the own costs of functions as controls, instead of call paths. This is needed if no
-    /// regression was searched for, because a callee that grew in all stacks would be mistaken for more work.
+    /// Estimates the growth in traffic again, from the self costs of functions instead of from call paths. This is needed if no regression
+    /// was searched for and left out. A slower function that occurs in all call paths would otherwise look like more traffic.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
         let own_costs =
@@ -162,12 +169,12 @@ impl ControlReader<'_> {
         }
     }
 
-    /// Returns a growth that assumes unchanged work, so that all costs stay as they were measured.
+    /// Returns a growth that assumes constant traffic, so that all costs stay as they were measured.
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
-        // The tests compare shares within each row, so the noise of the total must be added here. Under the same load,
-        // the tests add it themselves.
+        // The tests of the functions look only at their shares within each time slice, and so miss the variation of the total cost. Add
+        // that variation here, unless the load is known to be the same: the tests then add it themselves.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
             let levels = Vec::from_iter(table.columns_of(Row::Slice(side)).map(level));
@@ -181,7 +188,8 @@ impl ControlReader<'_> {
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
     }
 
-    /// Lists the paths that have an estimate of their own. If several entries have the same path, the last one applies.
+    /// Estimates the growth in traffic for each kind of request, and returns it with the kind's call paths. If a path is in several
+    /// entries, the last one applies.
     fn measure_kinds(&self) -> Vec<(&[Range<usize>], KindGrowth)> {
         let mut measured = Vec::new();
         for kind in self.evidence.kinds {
@@ -190,7 +198,8 @@ impl ControlReader<'_> {
             let Some(whole) = self.measure(&kind.paths, least) else { continue };
             let growth_of_whole = whole.growth;
             measured.push((&kind.paths[..], whole));
-            // Two kinds of request can move together for a while by chance. If they diverge between the sides, each gets its own estimate.
+            // Two kinds of request can rise and fall together by chance, and so be taken for one kind. If a part of a kind grew clearly
+            // differently from the whole, estimate that part separately.
             for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ROBUST_COUNT_MIN) {
                 let Some(own) = self.measure(piece, ROBUST_COUNT_MIN) else { continue };
                 let variance = own.variance + 2.0 / self.table.columns[0].cost_of_paths(piece);
@@ -235,7 +244,7 @@ impl<'a> Work<'a> {
             }
         }
 
-        // A regression often calls shared functions, such as the allocator. Those grow too, so they cannot be controls.
+        // A regression often calls shared functions, such as the allocator. Those grow too, so they cannot be presumed unchanged.
         let disturbed = join_ranges([regression, &table.call_paths.list_background()].concat());
         let in_disturbed = [0, 1].map(|side| table.count_samples_in(side, |node| contains(&disturbed, node)));
         let is_control = |function: &usize| {
@@ -247,7 +256,8 @@ impl<'a> Work<'a> {
         Self { table, source, unchanged, kinds, skips_warm_up: false, kind_of_node, samples, controls }
     }
 
-    /// Lists each kind with its share of the baseline's cost. The background work of the runtime counts as a part of all work.
+    /// Lists each kind of request with its share of the baseline's cost. Background tasks of the runtime, such as garbage collection, count
+    /// towards the first entry, which stands for all traffic.
     pub(super) fn list_shares(&self) -> Vec<(&KindGrowth, f64)> {
         let before = &self.table.columns[0];
         let background = self.table.call_paths.list_background();
@@ -259,7 +269,7 @@ impl<'a> Work<'a> {
         shares
     }
 
-    /// Lists the kinds of work that a function does, each with its share of the function's cost in the baseline.
+    /// Lists the kinds of request that run a function, each with its share of the function's cost in the baseline.
     pub(super) fn split(&self, function: usize, by: usize) -> Vec<(&KindGrowth, f64)> {
         let sum = self.table.functions[function].1[by].samples[0];
         if sum < 1e-9 {
@@ -272,8 +282,8 @@ impl<'a> Work<'a> {
         self.table.functions[estimate.function].0.clone()
     }
 
-    /// Returns the samples of `paths` in the candidate, and the number of samples that the change of work alone would
-    /// explain.
+    /// Returns the samples of the call paths `paths` in the candidate, and how many samples they would have if only the traffic had
+    /// changed.
     pub(super) fn measure(&self, paths: &[Range<usize>]) -> CostGrowth {
         let expect = |node: usize| self.table.columns[0].own(node) * self.kinds[self.kind_of_node[node]].growth;
         CostGrowth {
@@ -282,8 +292,8 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Returns the cost per unit of work of a tested function in each slice or process of both sides, leaving out the
-    /// first `skipped` rows.
+    /// Returns a function's cost divided by its traffic in each time slice or process, for the baseline and for the candidate. The first
+    /// `skipped` rows of each are left out. Returns `None` if the function is not tested.
     pub(super) fn rows(
         &self,
         function: usize,
@@ -309,7 +319,7 @@ impl<'a> Work<'a> {
         Estimate { function, before: costs[0], after: costs[1] / growth, growth }
     }
 
-    /// Returns the change of a function without the correction for work, as a fraction of the baseline's total.
+    /// Returns the measured change of a function's cost, without the correction for traffic, as a fraction of the baseline's total.
     pub(super) fn undo_estimate(&self, estimate: Estimate) -> f64 {
         estimate.after * estimate.growth / self.unchanged - estimate.before
     }

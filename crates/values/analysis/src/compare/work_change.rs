@@ -1,20 +1,20 @@
-//! States the change of all work with a confidence interval, and decides whether it is precise enough to be used.
+//! Computes the overall change in traffic with a confidence interval, and decides whether it is precise enough to correct costs with it.
 
 use super::result::WorkChange;
 use super::work::{Work, WorkSource};
 use crate::judge::significance::TestResult;
 use crate::judge::subject::Subject;
 
-/// The same work takes more or less time on a shared machine, and the controls cannot distinguish that from a change of
-/// work. These two constants are the standard deviations of the speed over time and between pods. With them, the
-/// interval includes zero in 95 % of the comparisons of recordings under a constant load (`deploy_tests.rs`).
+/// The speed of a shared machine varies, and in profiles a slower machine looks like more traffic. These two constants are the relative
+/// standard deviations of the speed over time and between pods. They are calibrated on recordings under a constant load
+/// (`deploy_tests.rs`). In 95 % of those comparisons, the confidence interval of the change in traffic includes zero.
 const SPEED_OVER_TIME: f64 = 0.1;
 const SPEED_BETWEEN_PODS: f64 = 0.07;
-/// An estimate is too wide to be used if the upper end of its interval is more than this many times the lower end.
+/// An estimate of the traffic is too imprecise to be used if the upper end of its confidence interval exceeds the lower end by this factor.
 const WIDTH_MAX: f64 = 2.0;
 
-/// Estimates the change of work with its confidence interval, or returns `None` if the work is unknown.
-/// `process_weight` is `1 / m + 1 / n` if the sides have `m` and `n` processes that the other side lacks.
+/// Estimates the overall change in traffic with its confidence interval, or returns `None` if it is unknown. `process_weight` scales the
+/// variance between processes. It is `1 / m + 1 / n` if `m` processes are only in the baseline, and `n` only in the candidate.
 pub(super) fn state_work(
     work: &Work<'_>,
     subject: Option<Subject>,
@@ -29,15 +29,15 @@ pub(super) fn state_work(
     let by_all_controls = work.kinds[0].growth / work.unchanged;
 
     let of_scatter: f64 = shares.iter().map(|(kind, share)| share * share * kind.variance).sum();
-    // States such as goroutines are counted, and not sampled.
+    // Values such as the number of goroutines are exact counts, so they have no sampling noise.
     let of_sampling = if subject.is_some() { work.kinds[0].sampling } else { 0.0 };
     let is_time = matches!(subject, Some(Subject::Cpu | Subject::Wall));
     let of_speed = if is_time { SPEED_OVER_TIME.powi(2) + SPEED_BETWEEN_PODS.powi(2) * process_weight } else { 0.0 };
     let error = (of_scatter + of_sampling + of_speed).sqrt();
     let [_, reach] = TestResult::from_t_test([0.0; 2], error, f64::INFINITY).interval(confidence);
 
-    // A kind of work that grew more than the others may have become slower instead, so the interval covers both
-    // estimates.
+    // If one kind of request grew more than the others, it either became more frequent (`by_kinds`) or slower (`by_all_controls`). The
+    // interval covers both explanations.
     let low = by_kinds.min(by_all_controls) / reach.exp();
     let high = by_kinds.max(by_all_controls) * reach.exp();
     Some(WorkChange { change: by_kinds - 1.0, low: low - 1.0, high: high - 1.0 })

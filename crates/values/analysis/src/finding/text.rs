@@ -18,7 +18,7 @@ impl Finding {
 }
 
 impl Checked {
-    /// States what was judged, and why the rest was not.
+    /// Returns a few sentences on how many releases and services were checked, and why the others were not.
     pub fn summarise(&self) -> String {
         if !self.enabled {
             return "Findings are switched off for this tenant.".to_owned();

@@ -55,8 +55,8 @@ impl FunctionTable {
         let text =
             "The function begins at different lines in these profiles. If they are of several versions, select one.";
         let rows: Vec<LineRow> = self.by_function().remove(function).unwrap_or_default().into_iter().map(row).collect();
-        // If a profiler for a scripting language lacks the line of a sample or call, it records the function's first
-        // line instead.
+        // Profilers for scripting languages sometimes do not know the line of a sample, and record the function's first line instead. The
+        // cost on that line is therefore unreliable, and gets a note.
         let at_start = rows
             .iter()
             .find(|row| row.start_line > 0 && row.place.line == row.start_line && is_script(&row.place.file));
@@ -68,8 +68,8 @@ impl FunctionTable {
         (rows, has_moved.then(|| Note::new("several_versions", text)).or(vague))
     }
 
-    /// Returns the hottest line of each of the `limit` costliest functions. That is the line with the highest own cost,
-    /// with ties broken by the total.
+    /// Returns the hottest source line of each of the `limit` costliest functions. That is the line with the highest self cost. Ties are
+    /// broken by the cost including callees.
     pub fn places(&self, limit: usize) -> BTreeMap<String, Place> {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {
@@ -80,7 +80,7 @@ impl FunctionTable {
         places.into_iter().take(limit).map(|(_, function, place)| (function, place)).collect()
     }
 
-    /// Lists the `limit` functions with the highest own cost, each with its costliest line.
+    /// Lists the `limit` functions with the highest self cost, each with its costliest source line.
     pub fn list_placed_functions(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
         let mut functions =

@@ -10,7 +10,7 @@ use crate::judge::names::stable_name;
 
 /// A Go benchmark needs this many samples per run in one of the builds. A smaller one is often missing from a profile by chance.
 const SAMPLES_PER_RUN_MIN: f64 = 2.0;
-/// Two files are runs of the same work if this fraction of their cost is in the same functions.
+/// Two files count as runs of the same benchmark if at least this fraction of their cost is in the same functions.
 const OVERLAP_MIN: f64 = 0.3;
 const COMPRESSIONS: [&str; 3] = [".gz", ".zst", ".lz4"];
 const SEPARATORS: [char; 5] = ['-', '_', '.', ' ', '/'];
@@ -36,7 +36,8 @@ pub(super) fn drop_stray_files(builds: &mut [Vec<Run>; 2]) -> Vec<Skipped> {
     paths.into_iter().map(|name| Skipped { name, reason: "it has no stacks, unlike the other files" }).collect()
 }
 
-/// Returns all benchmarks of both builds. `sample` is the stored value of one sample.
+/// Groups the runs of the old and the new build into benchmarks. `sample` is the value that the profiler records for one sample, such as 10
+/// ms.
 pub(super) fn sort_into_benchmarks(builds: [Vec<Run>; 2], sample: f64) -> Vec<Benchmark> {
     let name_of = choose_naming(&builds);
     let mut by_name: BTreeMap<String, [Vec<Run>; 2]> = BTreeMap::new();
@@ -119,7 +120,8 @@ fn list_own_shares(tree: &Tree) -> BTreeMap<String, f64> {
     shares
 }
 
-/// Splits runs whose profiles have several Go benchmarks. A single benchmark keeps its whole profile, with its garbage collection.
+/// Splits runs whose profiles contain several Go benchmarks into one entry per benchmark. If there is only one benchmark, it keeps the
+/// whole profile, including the cost of garbage collection.
 fn split_go_benchmarks(name: String, runs: [Vec<Run>; 2], sample: f64) -> Vec<Benchmark> {
     let all = BTreeSet::from_iter(runs.iter().flatten().flat_map(|run| list_benchmarks(&run.whole)));
     if all.len() < 2 || runs.iter().any(Vec::is_empty) {

@@ -7,9 +7,10 @@ use flamelake_model::tree::Tree;
 
 use super::Run;
 
-/// The name for the cost in no benchmark's stacks, such as that of garbage collection and of helper goroutines.
+/// The name under which the cost outside of all benchmark functions is reported, such as that of garbage collection and of helper
+/// goroutines.
 pub(super) const OUTSIDE: &str = "(outside of the benchmarks)";
-/// On these hosts, the path of a module has three parts. On others it has two.
+/// On these hosts, a Go module path has three parts, as in `github.com/owner/repository`. On other hosts it is assumed to have two.
 const HOSTS_WITH_OWNERS: [&str; 5] = ["github.com", "gitlab.com", "bitbucket.org", "codeberg.org", "golang.org"];
 
 /// Returns the benchmark function to which a frame belongs. For example, both `shop.BenchmarkCart` and its closure
@@ -35,7 +36,7 @@ pub(super) fn remove_package(benchmark: &str) -> &str {
 
 /// Splits a tree by the outermost of `benchmarks` in each stack. The other stacks are listed under [`OUTSIDE`].
 pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>) -> BTreeMap<&'a str, Tree> {
-    // Each node has its parent, its name and its benchmark. The first is the root.
+    // Each entry holds a node's parent, its function name, and the benchmark that it belongs to. The first entry is the root.
     let mut nodes: Vec<(usize, &str, Option<&'a str>)> = vec![(0, "", None)];
     let mut parts = BTreeMap::new();
     for (parent, name, value) in tree.iter() {
@@ -50,8 +51,8 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
     parts
 }
 
-/// Returns, for each Go module whose benchmarks ran, a regular expression that matches its functions. Callers use it to
-/// treat even a well-known library as own code in that library's benchmarks.
+/// Returns a regular expression for each Go module whose benchmarks ran, which matches the functions of that module. With it, callers treat
+/// the benchmarked module as the user's code, even if it is a well-known library.
 pub fn match_tested_modules(runs: &[Run]) -> BTreeSet<String> {
     let benchmarks = runs.iter().flat_map(|run| list_benchmarks(&run.whole));
     let to_pattern = |benchmark: &str| {

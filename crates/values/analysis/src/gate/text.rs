@@ -1,4 +1,4 @@
-//! Formats the result of a gate: its outcome, a row for each benchmark, and which files were read.
+//! Formats the result of a CI check of two builds: its outcome, a row for each benchmark, and which files were read.
 
 use std::fmt::Write as _;
 
@@ -19,7 +19,7 @@ impl GateReport {
         self.benchmarks.len() + self.added.len() + self.removed.len() > 1
     }
 
-    /// Describes the outcome of the whole gate. `quote` escapes names for the output format.
+    /// Describes the outcome of the CI check over all benchmarks. `quote` escapes names for the output format.
     pub fn state_outcome(&self, quote: impl Fn(&str) -> String) -> String {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();
@@ -120,9 +120,10 @@ impl GateReport {
 }
 
 impl BenchmarkReport {
-    /// The outcome in a few words, with the growth that the noise allows if it is undecided.
-    pub fn describe_outcome(&self, bound: f64) -> String {
-        match self.comparison.decide(bound) {
+    /// Returns the outcome in a few words, for an allowed growth of `max_growth`. If noise prevents a decision, the text includes the largest
+    /// growth that is still possible.
+    pub fn describe_outcome(&self, max_growth: f64) -> String {
+        match self.comparison.decide(max_growth) {
             GateOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
             outcome => outcome.name().to_owned(),
         }

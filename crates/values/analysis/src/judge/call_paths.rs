@@ -1,8 +1,8 @@
-//! The call paths that have a notable cost in either of two trees. Any other tree can be mapped onto them, which gives a *column* with one
-//! number per node. So many trees take little memory.
+//! A shared call tree with the paths that have a notable cost in either of two trees. Any other tree can be mapped onto it. That gives a
+//! *column*: an array with one sample count per node. In this form, even a large number of trees needs little memory.
 //!
-//! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference
-//! of two running sums.
+//! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference of
+//! two running sums.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -15,22 +15,22 @@ use foldhash::{HashMap, HashMapExt, HashSet};
 use super::names::{is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
-/// A path is kept if it has at least this fraction of the cost of either tree. The cost of smaller paths counts as
-/// their caller's own.
+/// A call path is kept if it has at least this fraction of the cost of either tree. The cost of a smaller path counts as self cost of its
+/// caller.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
-/// In trees of up to this many samples, paths are chosen by their number of samples instead of their share. Otherwise a single sample would
-/// keep a path of the smaller tree but not of the larger, and most paths would seem to have lost cost to a few.
+/// If the trees have at most this many samples, a path is kept by its number of samples instead of by its share. By share, one sample would
+/// be enough to keep a path of the smaller tree, but not one of the larger. Cost would then seem to have moved from most paths to a few.
 const FEW_SAMPLES: f64 = 50_000.0;
 
-/// The position of another tree's node in the call paths: the node with the same path and `true`, or else its nearest
-/// known caller and `false`. It is `None` for the profiler's own overhead.
+/// Where a node of another tree belongs in the shared call tree. `(node, true)`: this node has the same call path. `(node, false)`: the
+/// path was not kept, and this node is its nearest kept caller. `None`: the path is overhead of the profiler.
 pub(crate) type NodePlace = Option<(u32, bool)>;
 
 /// A tree of the call paths that have a notable cost, numbered depth first. Node 0 is the root.
 #[derive(Debug, Default)]
 pub(crate) struct CallPaths {
-    /// The stored value of one sample. All columns count samples.
+    /// The value that the profiler records for one sample, such as 10 ms. Stored values are divided by it to get sample counts.
     pub(crate) sample: f64,
     parents: Vec<usize>,
     depths: Vec<usize>,
@@ -40,8 +40,8 @@ pub(crate) struct CallPaths {
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
-    /// A cache for [`Self::locate`]. It maps a name to whether it counts (false for the profiler's overhead), and to
-    /// the index of its function.
+    /// A cache for [`Self::locate`], by function name. The flag is false if the name is overhead of the profiler, which is ignored. The
+    /// number is the function's index in `functions`, if it has one.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(crate) functions: Vec<Function>,
 }
@@ -60,7 +60,8 @@ pub(crate) struct Function {
     pub(crate) looks_own: bool,
 }
 
-/// The costs of one tree in the nodes of the call paths, as running sums.
+/// The sample counts of one set of profiles for each node of the shared call tree. They are stored as running sums, so the cost of a
+/// subtree takes one subtraction.
 #[derive(Clone, Debug)]
 pub(crate) struct CostColumn(Vec<f64>);
 
@@ -73,7 +74,7 @@ impl CostColumn {
         Self(std::iter::once(0.0).chain(sums).collect())
     }
 
-    /// Adds up columns node by node. There must be at least one column.
+    /// Adds up the sample counts of several sets of profiles, node by node. `columns` must not be empty.
     pub(crate) fn sum<'a>(columns: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut sums = Vec::new();
         for Self(column) in columns {
@@ -113,7 +114,7 @@ impl CostColumn {
 }
 
 impl CallPaths {
-    /// Builds the call paths of two trees. `usual_sample` is the stored value of one sample with most profilers.
+    /// Builds the shared call tree of two trees. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
         let mut paths = Tree::new();
         let numbered = trees.map(|tree| (paths.merge_numbered(tree), tree));
@@ -137,7 +138,8 @@ impl CallPaths {
         let share = |id: u32| (0..2).map(|side| (values[side][id as usize].max(0) as f64 * scales[side]) as i64).sum();
         let stable = Vec::from_iter(paths.names().map(stable_name));
         let mut union = Tree::new();
-        // The paths need merging only if two names have the same stable name.
+        // Names that differ only in details of the build, such as an address, are one function. Merging their paths is needed only if such
+        // names exist.
         let (paths, mut totals, stable) = if HashSet::from_iter(&stable).len() == stable.len() {
             (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
         } else {
@@ -222,8 +224,8 @@ impl CallPaths {
         self.add_up(&self.locate(tree), values, self.sample)
     }
 
-    /// Builds a column from the values of a tree's nodes and their `places` from [`Self::locate`]. `sample` is the
-    /// stored value of one sample.
+    /// Converts the values of a tree's nodes into sample counts per node of the shared call tree. `places` maps the nodes, and comes from
+    /// [`Self::locate`]. `sample` is the value that the profiler records for one sample.
     pub(crate) fn add_up(
         &self,
         places: &[NodePlace],
@@ -236,7 +238,7 @@ impl CallPaths {
         CostColumn::from_node_costs(costs.into_iter().map(|cost| cost / sample))
     }
 
-    /// Returns the place of each node of a tree, beginning with its root.
+    /// Maps each node of `tree` to the corresponding node of the shared call tree. The first entry is for the root.
     pub(crate) fn locate(&self, tree: &Tree) -> Vec<NodePlace> {
         let mut known = self.known.borrow_mut();
         let mut places = Vec::with_capacity(tree.len() + 1);
@@ -301,8 +303,8 @@ impl CallPaths {
         )
     }
 
-    /// Returns the paths in which the runtime works for all requests at once, such as the garbage collector and Go's
-    /// scheduler. They grow when any code allocates more, so they are unsuitable for estimating the amount of work.
+    /// Returns the call paths in which the runtime works for all requests at once, such as the garbage collector and Go's scheduler. They
+    /// grow when any code allocates more, so the traffic cannot be estimated from them.
     pub(crate) fn list_background(&self) -> Vec<Range<usize>> {
         let goroutines = self.callees(0).filter(|node| self.name(*node) == "runtime.goexit");
         let outermost = self.callees(0).chain(goroutines.flat_map(|node| self.callees(node)));
@@ -364,13 +366,14 @@ pub(crate) fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<
     paths
 }
 
-/// Estimates the stored value of one sample. Profiles store time or bytes, but their noise depends on the number of
-/// samples. All values are usually multiples of one sample.
+/// Estimates the value that the profiler records for one sample, such as 10 ms. It is needed because profiles store time or bytes, whereas
+/// their noise depends on the number of samples. Usually all values are multiples of it.
 fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
     let common = common_divisor(values()) as f64;
     let smallest = values().min().unwrap_or(1) as f64;
-    // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
+    // With few stacks, the greatest common divisor can be a multiple of the real sample by chance. So cap it at ten usual samples, because
+    // profilers sample at least ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }
 

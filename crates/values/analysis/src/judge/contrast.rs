@@ -24,47 +24,49 @@ use super::subject::Subject;
 use crate::amount::format_count_with_noun;
 use crate::percent::format_change;
 
-/// Minimum number of samples on each side. `DEGREES_OF_FREEDOM_MIN` is the minimum number of slices in the history that can be
-/// compared with another slice.
+/// A verdict needs `SAMPLES_MIN` samples in the baseline, and as many in the candidate. It also needs `DEGREES_OF_FREEDOM_MIN` earlier time
+/// slices, not counting the first slice of each version.
 pub(crate) const SAMPLES_MIN: f64 = 500.0;
 pub(crate) const DEGREES_OF_FREEDOM_MIN: usize = 4;
-/// A function must cost this many standard errors more than expected.
+/// A growth is reported only if the function's cost exceeds its expected cost by at least this many standard errors.
 pub(crate) const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// The minimum relative spread of a function's share between processes that run the same code. Too few processes are
-/// read to trust a smaller measured spread. The value comes from the recorded runs of Go programs, and a test below
-/// checks it.
+/// A function's share of the cost differs between processes even if they run the same code. This is the smallest relative standard
+/// deviation that is assumed for that. Too few processes are read to trust a smaller measured value. The constant comes from recorded runs
+/// of Go programs, and a test below checks it.
 const PROCESS_NOISE: f64 = 0.07;
-/// As a robustness check, the growth of the work is re-estimated with this quantile of the controls instead of their
-/// median. At least half of the additional cost must remain.
+/// The growth in traffic is normally the median growth of the call paths that are presumed unchanged. As a robustness check, it is also
+/// estimated with this higher quantile. At least half of a function's additional cost must remain then.
 const GENEROUS: f64 = 0.8;
-/// The fraction of the additional cost that must be visible in each period, and in three out of four processes.
+/// A growth must be lasting and widespread. At least this fraction of it must show in each period of the candidate's time range, and in
+/// three out of four processes.
 pub(crate) const SHOWN_FRACTION_MIN: f64 = 1.0 / 3.0;
 /// The candidate's time is cut into this many periods, to check that a growth lasts.
 pub(crate) const PERIOD_COUNT: usize = 3;
-/// Controls are not independent if a single function has this fraction of their cost.
+/// A function is compared with call paths that are presumed unchanged. If one other function has this fraction of their cost, that function
+/// may have become faster instead.
 pub(crate) const DOMINANT_SHARE: f64 = 0.7;
 /// At most this many functions are tested.
 const FUNCTIONS_MAX: usize = 2000;
-/// The growth of a whole kind of request is mentioned if it reaches the factor `DOUBT_FACTOR`, and adds `DOUBT_SHARE`
-/// of the total cost.
+/// One kind of request can grow evenly in all its code, which means more such requests or slower code. That is mentioned if its cost grew
+/// by the factor `DOUBT_FACTOR`, and by `DOUBT_SHARE` of the total cost.
 const DOUBT_FACTOR: f64 = 1.25;
 const DOUBT_SHARE: f64 = 0.02;
 
-/// The purpose for which two sides are compared. It selects the thresholds for reporting a growth.
+/// Why a baseline and a candidate are compared. The purpose selects the thresholds for reporting a growth.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ContrastPurpose {
     /// The first hour of a release is compared with the previous version. `is_early`: only its first minutes are
     /// available. `is_close`: the baseline is near in time. `is_beside`: the old version runs at the same time, as with
     /// a canary.
     Release { is_early: bool, is_close: bool, is_beside: bool },
-    /// The times before and after a moment without a release are compared, to find a sudden change.
+    /// The profiles before a point in time are compared with those after it, to find a sudden change that no release caused.
     Step,
     /// The first and the last hours of several days are compared, to find slow growth.
     Drift,
     /// One process is compared with its peers.
     Outlier,
-    /// A comparison that a user has requested. It runs its own tests, and uses the contrast to find the function that
-    /// must not serve as a control.
+    /// A comparison that a user has requested, which runs separate t-tests. It searches for the largest regression here, so that it can
+    /// leave that function out when it estimates the traffic.
     Comparison { same_load: bool },
 }
 
@@ -81,8 +83,8 @@ struct Bar {
 
 const EARLY: Bar = Bar { of_total: 0.06, of_function: 0.5, errors: STANDARD_ERRORS_MIN };
 const RELEASE: Bar = Bar { of_total: 0.0, of_function: 0.15, errors: STANDARD_ERRORS_MIN };
-/// The lowest thresholds at which the watch reports anything. A comparison at least mentions any growth that passes
-/// them.
+/// The lowest thresholds at which the background check for findings reports anything. A comparison that a user requests mentions every
+/// growth that passes them.
 const LOWEST: Bar = Bar { errors: STANDARD_ERRORS_MIN - 1.0, ..RELEASE };
 
 impl ContrastPurpose {
@@ -100,14 +102,15 @@ impl ContrastPurpose {
     }
 }
 
-/// A regression that a contrast has found.
+/// A regression that was found by comparing a candidate with its baseline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct DetectedRegression {
     /// The function to name as the cause.
     pub(crate) function: String,
-    /// The function whose growth was tested. It equals `function`, unless that function did not pass the test itself.
+    /// The function whose growth passed the test. It is usually `function`. It differs if the growth showed in a related function, such as
+    /// a library that `function` calls.
     pub(crate) measured: String,
-    /// The growth of the measured function, in stored amounts per second.
+    /// The actual and the expected cost of the function `measured`, in the profile's unit per second, such as CPU nanoseconds per second.
     pub(crate) growth: CostGrowth,
     /// Further functions that cost more.
     pub(crate) others: Vec<String>,
@@ -120,18 +123,18 @@ pub(crate) struct DetectedRegression {
 pub(crate) struct ContrastSide<'a> {
     pub(crate) column: CostColumn,
     pub(crate) usage: FleetUsage,
-    /// The relative variance that processes add while they warm up.
+    /// The additional uncertainty of the costs because processes are still warming up after their start, as a relative variance.
     pub(crate) warm_up_variance: f64,
-    /// The samples of a few individual processes, which can be none. They are loaded only if a function is suspected of
-    /// a regression.
+    /// The sample counts of a few individual processes. The list can be empty. It is loaded only if a function is suspected of a
+    /// regression.
     pub(crate) processes: LazyCell<Vec<CostColumn>, Box<dyn FnOnce() -> Vec<CostColumn> + 'a>>,
-    /// The functions of the program's own code. They are loaded only for the candidate, and only if a function is
-    /// suspected of a regression.
+    /// The functions that the program's authors wrote, as opposed to libraries. They are loaded only for the candidate, and only if a
+    /// function is suspected of a regression.
     pub(crate) own_code: LazyCell<OwnCode, Box<dyn FnOnce() -> OwnCode + 'a>>,
 }
 
 impl<'a> ContrastSide<'a> {
-    /// Creates a side that has no samples of individual processes.
+    /// Creates a baseline or a candidate from its total sample counts, without the samples of individual processes.
     pub(crate) fn new(column: &CostColumn, usage: FleetUsage, read_own_code: impl FnOnce() -> OwnCode + 'a) -> Self {
         Self {
             column: column.clone(),
@@ -161,7 +164,8 @@ pub(crate) struct Contrast<'a> {
 }
 
 impl<'a> Contrast<'a> {
-    /// Creates a contrast. `slices` are the time slices of the candidate, oldest first.
+    /// Prepares a baseline and a candidate (`sides`) for the search for regressions. `slices` are the time slices of the candidate, oldest
+    /// first.
     pub(crate) fn new(
         call_paths: &'a CallPaths,
         subject: Subject,
@@ -180,7 +184,8 @@ impl<'a> Contrast<'a> {
         let handlers = Handlers::find(call_paths, columns[0]);
         let replaced = Replacements::find(call_paths, columns);
         let grown = match occasion {
-            // Both sides get the same mix of requests, so the growth of a whole kind is that of its code.
+            // Here the baseline and the candidate get the same mix of requests. So if one kind of request costs more, its code is slower,
+            // and more traffic cannot excuse it.
             ContrastPurpose::Release { is_beside: true, .. }
             | ContrastPurpose::Outlier
             | ContrastPurpose::Comparison { same_load: true } => Vec::new(),
@@ -190,14 +195,14 @@ impl<'a> Contrast<'a> {
         Self { call_paths, sides, periods, history, kinds, handlers, grown, replaced, moved, occasion, subject }
     }
 
-    /// Returns the smallest number of additional samples that passes the thresholds `bar`.
+    /// Returns how many additional samples a function needs to pass the thresholds in `bar`.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
         let share_of_rate_min = self.subject.rate_min() / candidate.usage.together();
         self.subject.share_min().max(share_of_rate_min).max(bar.of_total) * candidate.column.total()
     }
 
-    /// Returns the reason if no function can be judged.
+    /// Returns the reason why the baseline and the candidate cannot be compared at all, or `None` if they can.
     pub(crate) fn find_obstacle(&self) -> Option<NoVerdictReason> {
         if self.columns().iter().any(|side| side.total() < SAMPLES_MIN) {
             return Some(NoVerdictReason::TooFewSamples);
@@ -205,7 +210,7 @@ impl<'a> Contrast<'a> {
         (self.moved.vanished > 0.5).then_some(NoVerdictReason::OtherNames)
     }
 
-    /// Lists the functions that pass the thresholds `bar`, and that add at least `least` samples.
+    /// Lists the functions whose growth passes the thresholds in `bar`, and is at least `least` samples.
     fn list_suspects(&self, bar: Bar, least: f64) -> Vec<SuspectFunction<'a>> {
         self.list_large(least).filter_map(|function| self.test(function, bar, least).ok()).collect()
     }
@@ -218,24 +223,25 @@ impl<'a> Contrast<'a> {
         let bar = self.occasion.bar();
         let least = self.count_least(bar);
         let leads = self.choose_leads(self.list_suspects(bar, least));
-        // Own code that allocates more makes the runtime busier. The runtime may then pass the thresholds while that
-        // code does not, so search again with a lower minimum.
+        // Application code that allocates more also makes the runtime busier, for example its garbage collector. The runtime may then pass
+        // the thresholds while the real cause does not. So search again with a lower minimum.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
             let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.excess());
-            let format_error_chain = self.choose_leads(self.list_suspects(bar, least_of_cause));
-            if format_error_chain.first().is_some_and(|lead| lead.is_own) {
-                return Ok(format_error_chain);
+            let leads_with_cause = self.choose_leads(self.list_suspects(bar, least_of_cause));
+            if leads_with_cause.first().is_some_and(|lead| lead.is_own) {
+                return Ok(leads_with_cause);
             }
         }
         Ok(leads)
     }
 
-    /// Lists the functions that the watch could report for these sides.
+    /// Lists the functions whose growth the background check for findings could report, at its lowest thresholds.
     pub(crate) fn list_reportable(&self) -> Vec<SuspectFunction<'a>> {
         if self.find_obstacle().is_some() { Vec::new() } else { self.list_suspects(LOWEST, self.count_least(LOWEST)) }
     }
 
-    /// Chooses the functions to name for the growth of some suspects, the most important first.
+    /// Chooses which functions to report as the causes, the most important first. `suspects` are all functions that cost more than
+    /// expected, which includes the callers and callees of the real causes.
     pub(crate) fn choose_leads(&self, suspects: Vec<SuspectFunction<'a>>) -> Vec<LeadFunction<'a>> {
         if suspects.is_empty() {
             return Vec::new();
@@ -256,10 +262,11 @@ impl<'a> Contrast<'a> {
         leads
     }
 
-    /// Returns the most important regression, `None` if there is no regression, or the reason why the sides cannot be
-    /// judged.
+    /// Returns the most important regression, if any. The error is the reason why the baseline and the candidate cannot
+    /// be compared.
     pub(crate) fn judge(&self) -> Result<Option<DetectedRegression>, NoVerdictReason> {
-        // Sides from different times need a history, because the mix of requests changes.
+        // The mix of requests changes over time. If the baseline and the candidate are from different times, enough earlier profiles are
+        // needed to measure how much.
         if !matches!(self.occasion, ContrastPurpose::Outlier) && self.history.count_freedom() < DEGREES_OF_FREEDOM_MIN {
             return Err(NoVerdictReason::TooLittleHistory);
         }
@@ -292,8 +299,8 @@ impl<'a> Contrast<'a> {
         collectors.max_by_key(cost).unwrap_or(function).name.clone()
     }
 
-    /// Describes the evidence for a suspect: first its measured costs, and then the part that the change of work
-    /// explains.
+    /// Describes the evidence that a function became more expensive. The text gives its measured costs first, and then the cost that the
+    /// change in traffic would explain.
     fn describe_basis(&self, suspect: &SuspectFunction<'_>) -> String {
         let [baseline, candidate] = &self.sides;
         let per_pod = |side: &ContrastSide<'_>, samples: f64| samples / side.column.total() * side.usage.per_process;
@@ -331,8 +338,8 @@ impl<'a> Contrast<'a> {
         Some((self.call_paths.name(*node), *growth))
     }
 
-    /// Estimates how large a regression could have gone unnoticed, as a fraction of the total. Three out of four
-    /// functions that can be judged would be reported if they added this much.
+    /// Estimates how large a regression could have gone unnoticed, as a fraction of the total cost. The smallest detectable growth differs
+    /// between functions. This returns the value that is enough for three out of four of them.
     pub(crate) fn estimate_detectable_growth(&self) -> Option<f64> {
         let after = &self.sides[1].column;
         let bar = self.occasion.bar();
@@ -349,7 +356,7 @@ impl<'a> Contrast<'a> {
         Some(quantile(self.list_large(least).filter_map(limit), 0.75)).filter(|limit| *limit > 0.0)
     }
 
-    /// Measures a function's growth from the baseline to `column`, instead of to the candidate.
+    /// Returns a function's actual and expected cost in the sample counts `column`, which take the place of the candidate.
     pub(crate) fn measure(&self, function: &str, column: &CostColumn) -> CostGrowth {
         self.call_paths
             .find(function)
@@ -370,44 +377,45 @@ impl<'a> Contrast<'a> {
     }
 
     fn expect(&self, function: &Function) -> ExpectedCost {
-        // Similar kinds of work may serve as controls. But their traffic diverges over time, so this is allowed only if
-        // the sides are close in time.
+        // The traffic of one kind of request may be estimated from similar kinds. But their traffic diverges over time, so this is allowed
+        // only if the baseline and the candidate are close in time.
         let may_borrow = match self.occasion {
             ContrastPurpose::Release { is_close, .. } => is_close,
-            // Garbage collection has no requests of its own, so it can only be compared with other work.
+            // Garbage collection serves no particular kind of request, so its expected cost must be estimated from the other code.
             ContrastPurpose::Comparison { .. } => function.work == Some(RuntimeWork::GarbageCollection),
             _ => false,
         };
         ExpectedCost::new(&function.paths, &self.kinds, self.columns(), may_borrow)
     }
 
-    /// Estimates the relative variance of a function with `size` samples. `of_process` is the variance that was
-    /// measured between individual processes.
+    /// Estimates how much the cost of a function with `size` samples differs from its expected cost by chance, as a relative variance.
+    /// `of_process` is the variance that was measured between individual processes.
     fn estimate_variance(&self, expectation: &ExpectedCost, size: f64, of_process: f64) -> f64 {
         let of_process = of_process.max(PROCESS_NOISE.powi(2));
         let of_processes: f64 =
             self.sides.iter().map(|side| of_process / side.usage.processes.max(1.0) + side.warm_up_variance).sum();
-        // The function and its controls are each counted on both sides, whose lengths can differ.
+        // Sampling noise affects both the function and the unchanged call paths that it is compared with. Each is sampled in the baseline
+        // and in the candidate, whose sample counts differ by the factor `growth`.
         let controls = expectation.main_part().map_or(f64::INFINITY, |part| part.controls.cost());
         let growth = self.sides[1].column.total() / self.sides[0].column.total();
         expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / controls
     }
 
-    /// Returns the function as a suspect, or the first objection that applies. Expensive checks come last, because they read the profiles
-    /// of single processes.
+    /// Tests whether a function became more expensive. Returns its growth, or else the first reason why it is not a regression. Expensive
+    /// checks come last, because they read the profiles of single processes.
     fn test(&self, function: &'a Function, bar: Bar, least: f64) -> Result<SuspectFunction<'a>, Objection> {
         let after = &self.sides[1].column;
         let expectation = self.expect(function);
         let growth_in = |column: &CostColumn| expectation.growth_in(&expectation.judged, column);
         let growth @ CostGrowth { actual, expected } = growth_in(after);
         let excess = growth.excess();
-        // Paths without controls are assumed to cost exactly what is expected.
+        // Some of the function's call paths have no unchanged code to be compared with. They are assumed not to have grown.
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
             SuspectFunction { function, growth: CostGrowth { actual: whole, expected: (whole - excess).max(0.0) } };
-        // Very few functions grow enough to pass the thresholds for a young release, so false alarms are less likely.
-        // With few samples, the noise also comes from sampling, which lacks the heavy tails of traffic. The test then
-        // requires one standard error less.
+        // Require one standard error less if a release has a large growth in a function with few samples. Large means that it passes the
+        // strict `EARLY` thresholds. Very few functions do, so false alarms are less likely. Also, with few samples the noise is mostly
+        // sampling noise, which has fewer extreme values than traffic has.
         let is_large = matches!(self.occasion, ContrastPurpose::Release { is_early: false, .. })
             && actual < 4.0 * SAMPLES_MIN
             && excess >= (EARLY.of_total * after.total()).max(EARLY.of_function * expected);
@@ -419,11 +427,12 @@ impl<'a> Contrast<'a> {
             let rises = |side: &ContrastSide<'_>| {
                 WeightedLevels::from_levels(side.processes.iter().map(|process| growth_in(process).rise()))
             };
-            // The noise of sampling is counted separately.
+            // Subtract the sampling noise from the variance between processes, because `estimate_variance` adds it separately.
             Variance::from_processes(&self.sides.each_ref().map(rises)).value - self.sides[1].usage.processes / actual
         };
         let shows = |column: &&CostColumn| {
-            // The second condition covers new functions, whose expected cost is zero.
+            // A new function has an expected cost of zero, so a single sample would pass the first condition. The second therefore requires
+            // a tenth of the function's overall share.
             let own = growth_in(column);
             own.rise() >= SHOWN_FRACTION_MIN * growth.rise()
                 && own.actual / column.total() * 10.0 >= actual / after.total()
@@ -436,8 +445,8 @@ impl<'a> Contrast<'a> {
             (per_process(&self.sides[1]) / per_process(&self.sides[0])).ln().abs() < (actual / expected).ln() / 2.0
                 && self.history.is_constant(&expectation.judged)
         };
-        // A just-in-time compiler is busy for minutes after a start, and the extra cost of cold code and cold caches
-        // fades too.
+        // A growth that fades over time is only a warm-up. After a start, a just-in-time compiler is busy for minutes, and cold code and
+        // cold caches cost extra.
         let level =
             |period: Option<&CostColumn>| period.map_or(0.0, |column| growth_in(column).excess() / column.total());
         let fades = || level(self.periods.last()) < (1.0 - SHOWN_FRACTION_MIN) * level(self.periods.first());
@@ -467,8 +476,8 @@ impl<'a> Contrast<'a> {
         new_cost >= NEW_CODE_SHARE_MIN * after.total()
     }
 
-    /// Whether a function is own code that is called by other own code. Unlike `main`, such a function narrows down
-    /// where to look.
+    /// Whether a function is application code (not a library) that is called by other application code. Unlike `main`, such a function
+    /// narrows down where to look.
     pub(crate) fn is_inner_own_code(&self, function: &Function) -> bool {
         let own_code = &self.sides[1].own_code;
         let is_caller = |other: &Function| {
@@ -478,27 +487,28 @@ impl<'a> Contrast<'a> {
             && self.call_paths.functions.iter().any(|other| own_code.contains(other) && is_caller(other))
     }
 
-    /// Whether most of a suspect's additional cost is in new callees that replace old ones, as after a rename.
+    /// Whether most of a function's additional cost is in new callees that replace old ones, as after a rename.
     pub(crate) fn is_replaced(&self, suspect: &SuspectFunction<'_>) -> bool {
         let inside = suspect.function.paths.iter().filter(|path| contains(&self.replaced.paths, path.start));
         suspect.is_mostly_in(&Vec::from_iter(inside.cloned()), self.columns())
     }
 
-    /// Whether most of a suspect's additional cost has only moved there from other call paths.
+    /// Whether most of a function's additional cost has only moved there from other call paths.
     pub(crate) fn has_moved(&self, SuspectFunction { function, growth }: &SuspectFunction<'_>) -> bool {
         self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess() / 2.0
     }
 
-    /// Whether the function may only seem to have grown by `factor`, because a single function that makes up the
-    /// fraction `dominant` of its controls became faster. That explanation is preferred if the alternative requires a
-    /// clear fall in the load per process.
+    /// Whether the function may only seem to have grown by `factor`, because the code that it is compared with became faster. Two
+    /// conditions must hold. One other function has at least the fraction `dominant` of that code's cost. And if that code is unchanged,
+    /// the load per process must have fallen clearly.
     pub(crate) fn has_faster_neighbour(&self, function: &Function, factor: f64, dominant: f64) -> bool {
         let expectation = self.expect(function);
         let Some(KindPart { cost, controls, .. }) = expectation.main_part() else { return false };
         let [before, after] = self.columns();
         let paths = controls.paths();
         let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
-        // The load per process changed by this factor if the controls are unchanged, and by `load * factor` if the function is.
+        // `load` is the change of the load per process, assuming that the code beside the function is unchanged. If the function is
+        // unchanged instead, the load changed by `load * factor`.
         let load = controls.growth(after, 0.5) * per_sample(1) / per_sample(0);
         let is_dominant = |other: &Function| {
             let shared = |paths: &[_]| before.cost_of_paths(&intersect(&other.paths, paths));

@@ -1,7 +1,8 @@
-//! Estimates the change of work from *controls*: call paths that serve the same requests as a function, and are presumed unchanged.
+//! Estimates the change in traffic from *controls*: call paths that serve the same requests as a function, and are presumed unchanged.
 //!
-//! The controls are cut into *bundles* of about equal cost. Each bundle has a ratio, its samples after divided by its samples before.
-//! Some bundles may have changed too, so the estimate is a trimmed mean around the median of these ratios.
+//! The controls are cut into *bundles*, which are groups of call paths with about equal cost. Each bundle has a ratio: its samples in the
+//! candidate divided by its samples in the baseline. The code of some bundles may have changed too, so the estimate is a trimmed mean
+//! around the median of these ratios.
 
 use std::ops::Range;
 
@@ -10,33 +11,35 @@ use super::growth::CostGrowth;
 use super::kinds::{CostHistory, WorkKind};
 use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quantile};
 
-/// Small stacks are grouped into bundles of this many samples. In a large profile the bundles grow, so that a kind of work has at most
-/// about [`BUNDLES_MAX`] of them.
+/// Cheap call paths are combined into groups (bundles) of this many samples. In a large profile the groups are larger, so that one kind of
+/// request has at most about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// A bundle should have this many samples on the shorter side. Otherwise many bundles are empty by chance, and the rest
-/// overstate the work.
+/// Each group of call paths should have this many samples in the baseline or the candidate, whichever has fewer. Otherwise many groups are
+/// empty by chance and get dropped, and the remaining ones overstate the traffic.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
-/// In a very small profile, bundles may be smaller than [`SHORT_SIDE_SAMPLES`], so that this many bundles remain.
+/// In a very small profile, a group of call paths may have fewer than [`SHORT_SIDE_SAMPLES`] samples, so that there are still this many
+/// groups.
 const BUNDLES_MIN: f64 = 64.0;
-/// Controls must have at least `SAMPLES_MIN` samples, and at least the fraction `PART_MIN` of the cost that is judged
-/// against them.
+/// A function is judged against call paths that are presumed unchanged. These must have at least `SAMPLES_MIN` samples, and at least the
+/// fraction `PART_MIN` of the function's cost.
 const SAMPLES_MIN: f64 = 50.0;
 const PART_MIN: f64 = 0.15;
-/// The relative difference at which two ratios get an agreement score of one half. The score is 1 for equal ratios, and
-/// approaches 0 for very different ones.
+/// Two growth factors count as agreeing if they differ by at most this fraction. At exactly this difference their agreement score is one
+/// half. The score is 1 for equal factors, and approaches 0 for very different ones.
 pub(crate) const RATIO_TOLERANCE: f64 = 0.07;
 
-/// Call paths that are presumed unchanged, and so show how much work of one kind was done.
+/// Call paths whose code is presumed unchanged, like the control group of an experiment. The change in their cost shows how the traffic of
+/// one kind of request changed.
 #[derive(Debug, Default)]
 pub(crate) struct Controls {
-    /// The paths of each bundle, with its cost in the baseline.
+    /// The call paths, in groups of about equal cost. Each group comes with its number of samples in the baseline.
     bundles: Vec<(Vec<Range<usize>>, f64)>,
 }
 
 impl Controls {
-    /// Creates controls from `paths`. Bundles without samples in the candidate are dropped: their code was renamed or
-    /// removed, so they do not show the work.
+    /// Cuts the call paths `paths` into groups of about equal cost. Groups without samples in the candidate are dropped. Their code was
+    /// renamed or removed, so they say nothing about the traffic.
     pub(crate) fn from_paths(paths: &[Range<usize>], sides: [&CostColumn; 2]) -> Self {
         let [before, after] = sides;
         let usual_size = BUNDLE_SAMPLES.min(before.total() / BUNDLES_MAX);
@@ -46,7 +49,7 @@ impl Controls {
         Self::in_bundles(paths, sides, usual_size.max(size_for_few_bundles).max(size_for_short_side))
     }
 
-    /// Like [`Self::from_paths`], but with bundles of `size` samples.
+    /// Like [`Self::from_paths`], but each group of call paths has about `size` samples in the baseline.
     pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&CostColumn; 2], size: f64) -> Self {
         let mut bundles = Vec::new();
         let mut bundle = Vec::new();
@@ -67,18 +70,18 @@ impl Controls {
         Self { bundles }
     }
 
-    /// The cost of all controls in the baseline, in samples.
+    /// Returns the number of samples that all these call paths have in the baseline.
     pub(crate) fn cost(&self) -> f64 {
         self.bundles.iter().map(|(_, cost)| cost).sum()
     }
 
-    /// Whether the controls are large enough to judge a function with this cost in the baseline.
+    /// Whether these call paths have enough samples to serve as the reference for a function with `cost` samples in the baseline.
     pub(crate) fn suffice_for(&self, cost: f64) -> bool {
         self.cost() >= SAMPLES_MIN.max(PART_MIN * cost)
     }
 
-    /// Returns the weighted quantile `part` of the bundles' growth factors. The weights are the square roots of the
-    /// costs, so that neither one hot stack nor many small ones decide alone.
+    /// Computes the growth factor of each group of call paths from the baseline to `column`, and returns their weighted quantile `part`
+    /// (0.5 is the median). The weights are the square roots of the costs, so that neither one hot stack nor many small ones decide alone.
     pub(crate) fn growth(&self, column: &CostColumn, part: f64) -> f64 {
         let vote = |(paths, cost): &(Vec<_>, f64)| (column.cost_of_paths(paths) / cost, cost.sqrt());
         let mut votes: Vec<(f64, f64)> = self.bundles.iter().map(vote).collect();
@@ -95,8 +98,9 @@ impl Controls {
         self.bundles.len()
     }
 
-    /// If there are too few bundles for a reliable median, keeps only those that agree best with each other and with `unchanged`. That is
-    /// the growth that unchanged code would show if the load had stayed the same.
+    /// Drops the groups of call paths whose code has probably changed, if there are too few groups for a reliable median. It keeps those
+    /// whose growth agrees best with each other and with `unchanged`. That is the growth that unchanged code would show under a constant
+    /// load.
     pub(crate) fn keep_agreeing(&mut self, after: &CostColumn, unchanged: f64) {
         if self.count() >= ROBUST_COUNT_MIN {
             return;
@@ -107,32 +111,35 @@ impl Controls {
         let best = |score: &dyn Fn(f64) -> f64| {
             self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
         };
-        // If most bundles became cheaper and the rest cost the same as before, assume that code became faster. The
-        // alternative is that the load fell by exactly as much as the rest became slower, which is unlikely.
+        // If most groups became cheaper and the rest cost the same as before, assume that the cheaper code was optimised. The alternative
+        // is that the load fell and the rest became slower by exactly as much, which is unlikely.
         let vote_of_load = if best(&support) < (1.0 - RATIO_TOLERANCE) * unchanged { 1.5 } else { 0.5 };
         let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
         self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
     }
 
-    /// Returns the weighted mean of the bundles' growth factors. Use it for a column that has too few samples for a
-    /// median.
+    /// Returns the weighted mean of the growth factors of the groups of call paths, from the baseline to `column`. Use it if `column` has
+    /// too few samples for a median.
     pub(crate) fn mean_growth(&self, column: &CostColumn) -> f64 {
         let votes: f64 = self.bundles.iter().map(|(_, cost)| cost.sqrt()).sum();
         self.bundles.iter().map(|(paths, cost)| column.cost_of_paths(paths) / cost.sqrt()).sum::<f64>() / votes
     }
 
-    /// Estimates the factor by which the work grew. Also returns the square of its relative standard error.
+    /// Estimates the factor by which the traffic grew from the baseline to `after`. Also returns the square of the estimate's relative
+    /// standard error.
     pub(crate) fn estimate(&self, after: &CostColumn) -> (f64, f64) {
         let median = self.growth(after, 0.5);
         if median <= 0.0 || self.bundles.is_empty() {
-            // Most bundles have no samples in this column, so nothing can be trimmed.
+            // Most groups of call paths have no samples in `after`, so the median is zero and cannot identify outliers. Use the untrimmed
+            // mean.
             return (if self.bundles.is_empty() { 1.0 } else { self.mean_growth(after) }, 1.0);
         }
         let ratios = Vec::from_iter(self.bundles.iter().map(|(paths, cost)| after.cost_of_paths(paths) / cost));
         let squares = Vec::from_iter(ratios.iter().map(|ratio| (ratio / median).max(1e-9).ln().powi(2)));
-        // The median absolute deviation gives a variance that the changed bundles do not inflate.
+        // Estimate the variance from the median absolute deviation, so that groups whose code has changed do not inflate it.
         let variance = quantile(squares.iter().copied(), 0.5) / MEDIAN_SQUARE;
-        // The mean of the bundles near the median is more precise than the median. A mean of logarithms would be too low.
+        // Average the growth factors that are near the median, which is more precise than the median itself. Do not average their
+        // logarithms, because that result would be too low.
         let mut sum = 0.0;
         let mut weights = 0.0;
         for ((ratio, square), (_, cost)) in ratios.iter().zip(&squares).zip(&self.bundles) {
@@ -144,41 +151,42 @@ impl Controls {
         (sum / weights, variance / self.count() as f64)
     }
 
-    /// Returns the node ranges of all controls, in ascending order.
+    /// Returns all these call paths as ranges of node numbers, in ascending order.
     pub(crate) fn paths(&self) -> Vec<Range<usize>> {
         join_ranges(self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()))
     }
 }
 
-/// Predicts what a function would cost if its code were unchanged, from the controls of each kind of work in which it
-/// occurs.
+/// Predicts what a function would cost if its code were unchanged. For each kind of request that runs the function, its old cost is scaled
+/// by the growth of the other code of those requests.
 #[derive(Debug)]
 pub(crate) struct ExpectedCost {
-    /// The function's paths that can be judged. They include those without history, which are expected to cost nothing.
+    /// The function's call paths for which a cost can be predicted. They include new paths, which have no earlier samples and are expected
+    /// to cost nothing.
     pub(crate) judged: Vec<Range<usize>>,
     parts: Vec<KindPart>,
 }
 
-/// The part of a function that does one kind of work.
+/// The call paths in which a function serves one kind of request.
 #[derive(Debug)]
 pub(crate) struct KindPart {
     paths: Vec<Range<usize>>,
     /// The samples of `paths` in the baseline.
     pub(crate) cost: f64,
-    /// The other call paths of the same kind of work.
+    /// The other call paths of the same kind of request. They are presumed unchanged, so their growth shows the change in traffic.
     pub(crate) controls: Controls,
 }
 
 impl ExpectedCost {
-    /// Finds the controls for a function with these `paths`. If `may_borrow` is true, a kind of work with too few controls also uses those
-    /// of similar kinds.
+    /// Prepares the prediction for the function with the call paths `paths`, by finding the other code that serves the same requests. If
+    /// there is too little of it and `may_borrow` is true, the code of similar kinds of request is used as well.
     pub(crate) fn new(paths: &[Range<usize>], kinds: &[WorkKind], sides: [&CostColumn; 2], may_borrow: bool) -> Self {
         let nodes = sides[0].count_nodes();
         let others = complement(paths, nodes);
         let mut parts = Vec::new();
         let mut unjudged = Vec::new();
         let mut left = paths.to_vec();
-        // Kinds can overlap. A path belongs to the last kind that lists it.
+        // The kinds of request can overlap. A call path belongs to the last kind that lists it.
         for kind in kinds.iter().rev() {
             let own = intersect(&left, &kind.paths);
             left = intersect(&left, &complement(&own, nodes));
@@ -193,7 +201,7 @@ impl ExpectedCost {
                 controls.bundles.extend(Controls::from_paths(&intersect(&others, &source.paths), sides).bundles);
                 controls.suffice_for(cost)
             });
-            // Work such as garbage collection follows the total, so everything else is its control.
+            // A cost such as garbage collection rises and falls with the total, so compare it with all other code.
             if !has_enough && may_borrow && kind.follows_all {
                 controls.bundles = vec![(others.clone(), sides[0].cost_of_paths(&others))];
             }
@@ -206,17 +214,19 @@ impl ExpectedCost {
         Self { judged: intersect(paths, &complement(&join_ranges(unjudged), nodes)), parts }
     }
 
-    /// What the judged paths would cost in a column if their code were unchanged.
+    /// Returns how many samples the call paths in `judged` would have in `column` if their code were unchanged.
     fn cost_in(&self, column: &CostColumn) -> f64 {
         self.parts.iter().map(|part| part.cost * part.controls.estimate(column).0).sum()
     }
 
-    /// Like [`Self::cost_in`], but estimates the growth of the work from the given `quantile` of the controls.
+    /// Like [`Self::cost_in`], but takes the growth in traffic from the given `quantile` of the unchanged call paths. A higher quantile
+    /// gives a higher expected cost.
     pub(crate) fn cost_at_quantile(&self, column: &CostColumn, quantile: f64) -> f64 {
         self.parts.iter().map(|part| part.cost * part.controls.growth(column, quantile)).sum()
     }
 
-    /// What each node would cost after the change if its code were unchanged. Nodes without controls grow as the total did.
+    /// Returns what each node of the call tree would cost in `after` if its code were unchanged. A node without a separate estimate of its
+    /// traffic is assumed to grow like the total cost.
     pub(crate) fn expect_nodes(&self, before: &CostColumn, after: &CostColumn) -> CostColumn {
         let mut growths = vec![after.total() / before.total().max(1e-9); before.count_nodes()];
         for part in &self.parts {
@@ -226,31 +236,33 @@ impl ExpectedCost {
         CostColumn::from_node_costs(growths.iter().enumerate().map(|(node, growth)| before.own(node) * growth))
     }
 
-    /// The growth of all `paths` of the function. Paths without controls are assumed to cost exactly what is expected.
+    /// Returns the actual and the expected cost of the function's call paths `paths` in `column`. Paths for which no cost can be predicted
+    /// are assumed not to have grown.
     pub(crate) fn growth_in(&self, paths: &[Range<usize>], column: &CostColumn) -> CostGrowth {
         let actual = column.cost_of_paths(paths);
         CostGrowth { actual, expected: (actual - column.cost_of_paths(&self.judged)).max(0.0) + self.cost_in(column) }
     }
 
-    /// Returns the relative variance of the errors that this prediction makes when it is applied to the history.
+    /// Measures how reliable this prediction is, by applying it to earlier time slices. Returns the relative variance of its errors there.
     pub(crate) fn variance_in(&self, history: &CostHistory<'_>) -> f64 {
         let whole: f64 = self.parts.iter().map(|part| part.controls.cost()).sum();
         let cost: f64 = self.parts.iter().map(|part| part.cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
         for KindPart { cost: own, controls, .. } in &self.parts {
-            // Scale the weights so that the sum keeps the controls' number of samples, because its sampling noise is
-            // derived from that number.
+            // Weight each kind of request by its part of the function's cost. Scale the weights so that the weighted sum keeps its real
+            // number of samples, because its sampling noise is derived from that number.
             let weight = own / cost * whole / controls.cost();
             reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
         }
         if self.parts.is_empty() {
-            // A function that is not in the baseline may be a job that runs now and then.
+            // A function that is not in the baseline may be a job that runs now and then. Compare it with the total cost, to see how much
+            // it varied earlier.
             reference = history.columns.iter().map(|column| column.total()).collect();
         }
         history.scatter(&history.series(&self.judged), &reference).cautious_variance()
     }
 
-    /// The part of the function that cost most in the baseline.
+    /// Returns the function's call paths for the kind of request in which it cost most in the baseline.
     pub(crate) fn main_part(&self) -> Option<&KindPart> {
         self.parts.iter().max_by(|left, right| left.cost.total_cmp(&right.cost))
     }

@@ -12,7 +12,7 @@ use crate::report::{LineRow, Place};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Explanation {
-    /// The work of the runtime that has most of the additional cost.
+    /// The activity of the language runtime, such as garbage collection, that has most of the additional cost.
     pub cause: Option<RuntimeWork>,
     /// A new callee that has much of the additional cost. It can be empty.
     pub calls: String,
@@ -21,8 +21,8 @@ pub struct Explanation {
     /// The library or runtime function that the grown function calls, and that has most of the additional cost. It can
     /// be empty.
     pub spent_in: String,
-    /// The caller in the program's own code, if the grown function is a small part deep within a library call. It can
-    /// be empty.
+    /// The application function that calls the library. It is set only if the grown function is a small part deep within that library call,
+    /// and is otherwise empty.
     pub called_by: String,
     /// The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins.
     pub place: Option<Place>,
@@ -34,7 +34,8 @@ impl Explanation {
         if self.calls.is_empty() { &self.spent_in } else { &self.calls }
     }
 
-    /// Returns the stack filter with which the function's lines must be read for [`Self::choose_place`].
+    /// Returns a stack filter that keeps only the stacks through the callee with the additional cost. Query the function's source lines
+    /// with it, and pass them to [`Self::choose_place`]. The filter is empty if there is no such callee.
     pub fn write_line_filter(&self) -> String {
         match self.callee() {
             "" => String::new(),
@@ -42,7 +43,7 @@ impl Explanation {
         }
     }
 
-    /// Sets `place` from the lines of the function in the candidate.
+    /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
     pub fn choose_place(&mut self, lines: &[LineRow]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(RuntimeWork::GarbageCollection | RuntimeWork::Compilation)) {
@@ -51,7 +52,8 @@ impl Explanation {
         let in_files = lines.iter().filter(|line| !line.place.file.is_empty());
         let Some(costliest) = in_files.max_by_key(|line| line.total.sum) else { return };
         let mut place = costliest.place.clone();
-        // Lines move between builds, so without a callee it is unknown which of them grew.
+        // No callee identifies the line that grew, and line numbers cannot be compared between builds. So point to the function's first
+        // line.
         if self.callee().is_empty() {
             place.line = costliest.start_line.max(0);
         }

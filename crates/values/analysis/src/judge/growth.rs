@@ -1,4 +1,4 @@
-//! The results of comparing two sides: how much more a function costs, or why that cannot be determined.
+//! The results of comparing a baseline with a candidate: how much more a function costs, or why that cannot be determined.
 
 use std::fmt;
 
@@ -22,8 +22,7 @@ impl FleetUsage {
     }
 }
 
-/// A function's actual cost, and what it would cost for the same work if its code had not changed. Both have the same
-/// unit.
+/// A function's actual cost, and what it would cost with the same traffic if its code had not changed. Both have the same unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CostGrowth {
     /// The measured cost.
@@ -43,8 +42,8 @@ impl CostGrowth {
         self.excess() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
-    /// Whether the function had practically no cost before. The test is not for 0, because a few samples can be labelled with the wrong
-    /// version.
+    /// Whether the function had practically no cost before: at most a thousandth of its cost now. Exactly 0 is not required, because a few
+    /// samples can be labelled with the wrong version.
     pub(crate) fn is_new(self) -> bool {
         self.expected * 1000.0 <= self.actual
     }
@@ -62,7 +61,7 @@ impl CostGrowth {
         let verb = if subject == Subject::Allocations { "allocates" } else { "costs" };
         match self.actual / self.expected {
             _ if self.is_new() => format!("is new and {verb} {amount}"),
-            // The old cost is then a few samples, which do not give a precise factor.
+            // With such a large factor, the old cost is only a few samples. That is too few to state the factor precisely.
             100.0.. => format!("{verb} over 100 times as much for the same work, +{amount}"),
             factor @ 10.0.. => format!("{verb} {factor:.0} times as much for the same work, +{amount}"),
             factor @ 3.0.. => format!("{verb} {factor:.1} times as much for the same work, +{amount}"),
@@ -71,13 +70,13 @@ impl CostGrowth {
     }
 }
 
-/// Like [`CostGrowth::describe`], for a function that causes the measured growth of another function. It states no factor,
-/// because the factor of the cause is too uncertain.
+/// Like [`CostGrowth::describe`], but for a function that is blamed for a growth that was measured in another function, such as its callee.
+/// The text gives only the additional cost, because the blamed function's growth factor is too uncertain.
 pub(crate) fn describe_indirect_growth(amount: &str) -> String {
     format!("has most of the growth for the same work, +{amount}")
 }
 
-/// Formats a stored amount per second, such as `0.130 cores`.
+/// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.
 pub(crate) fn format_rate(subject: Subject, per_second: f64) -> String {
     let (amount, unit) = subject.to_rate(per_second);
     format_reading(amount, unit)
@@ -100,7 +99,7 @@ pub enum NoVerdictReason {
     NoPredecessor,
     /// The versions before the release ran too briefly.
     TooLittleHistory,
-    /// A side has too few samples.
+    /// The release or the version before it has too few samples.
     TooFewSamples,
     /// The profiles are so noisy that even a large regression would not be detected.
     TooNoisy,

@@ -1,8 +1,8 @@
-//! Finds request handlers from the shape of the call tree. This identifies kinds of request even if their mix was too
-//! steady to learn them from the history.
+//! Finds request handlers from the shape of the call tree. Kinds of request are normally told apart by how their costs vary over time.
+//! Handlers identify them even if the mix of requests never varied.
 //!
-//! If everything below a handler grew evenly, either the handler got more requests or all its code became slower.
-//! Profiles cannot distinguish the two.
+//! If everything below a handler grew evenly, either the handler got more requests or all its code became slower. Profiles cannot
+//! distinguish the two.
 
 use std::ops::Range;
 
@@ -15,15 +15,16 @@ use super::kinds::WorkKind;
 use super::replaced::Replacements;
 use super::runtime_work::RuntimeWork;
 
-/// A call with this fraction of the program's cost, not counting garbage collection, is a *dispatcher*. It distributes
-/// the work, and is not itself a kind of work.
+/// A call with at least this fraction of the program's cost, not counting garbage collection, is a *dispatcher*, such as a main loop. It
+/// distributes requests to handlers, and is not itself a handler.
 const DISPATCHER_SHARE: f64 = 0.6;
 /// To test whether paths grew evenly, they are cut into this many parts. All parts except the fraction [`STRAGGLERS`] must show the growth.
 const PARTS: f64 = 8.0;
 const STRAGGLERS: f64 = 0.2;
 /// A handler's code counts as changed if new callees have this fraction of its cost.
 pub(crate) const NEW_CODE_SHARE_MIN: f64 = 0.1;
-/// A handler has outgrown the other work if the difference is this many standard errors of sampling.
+/// A request handler counts as having grown more than the other code if the difference is at least this many standard errors of sampling
+/// noise.
 const STANDARD_ERRORS_MIN: f64 = 3.0;
 
 /// The request handlers of a program, and the calls that dispatch work to them.
@@ -61,7 +62,7 @@ impl Handlers {
         found
     }
 
-    /// Whether one of these paths begins with a dispatcher.
+    /// Whether any of the subtrees `paths` starts at a dispatcher, that is, a call that hands out requests, such as a main loop.
     pub(crate) fn dispatches(&self, paths: &[Range<usize>]) -> bool {
         paths.iter().any(|path| self.dispatchers.contains(&path.start))
     }
@@ -72,8 +73,8 @@ impl Handlers {
         all.filter(|handler| paths.iter().any(|path| handler.contains(&path.start))).collect()
     }
 
-    /// Adds a kind of work for each handler that grew more than the other work, evenly in all its code. Returns these
-    /// handlers with their growth.
+    /// Finds the request handlers that grew more than the other code, and evenly in all their callees. They may just have got more
+    /// requests, so each is added to `kinds` to have its traffic estimated separately. Returns these handlers with their growth.
     pub(crate) fn separate_grown(
         &self,
         call_paths: &CallPaths,
@@ -101,8 +102,8 @@ impl Handlers {
                 .map(|callee| call_paths.subtree(callee.0));
             let has_new_code =
                 new.map(|new| after.cost_of(&new)).sum::<f64>() >= NEW_CODE_SHARE_MIN * after.cost_of_paths(&path);
-            // If the history shows that this handler rises and falls with other code, both serve the same requests. It
-            // then gets no kind of its own.
+            // If this handler rose and fell together with other code in earlier profiles, both serve the same requests. Its traffic is then
+            // not estimated separately.
             let is_tied = |kind: &WorkKind| {
                 let own = before.cost_of_paths(&intersect(&kind.paths, &path));
                 kind.has_own_traffic
@@ -124,8 +125,8 @@ impl Handlers {
     }
 }
 
-/// Whether `paths` grew evenly: nearly all of their pieces must show at least the fraction `part` of the overall
-/// growth, on a logarithmic scale.
+/// Whether the call paths `paths` grew evenly. They are cut into pieces, and nearly every piece must show the fraction `part` of the
+/// overall growth, on a logarithmic scale. For example, with an overall factor of 4 and a `part` of 0.5, a piece must have doubled.
 pub(crate) fn grew_evenly(
     paths: &[Range<usize>],
     [before, after]: [&CostColumn; 2],

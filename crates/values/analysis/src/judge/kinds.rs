@@ -1,30 +1,33 @@
-//! Learns a service's *kinds of work*, such as the requests of one route, from its history.
+//! Learns which *kinds of work* a service does, such as the requests of one route, from time slices of its earlier profiles.
 //!
-//! The tree is cut at the outermost call paths below which everything rises and falls together. Paths that rise and fall with each other
-//! then form one kind. Slices are compared only within one version, so earlier releases do not look like changes of the mix.
+//! The call tree is cut into the largest subtrees within which all costs rise and fall together. Subtrees that rise and fall with each
+//! other then form one kind. Time slices are compared only within one version, so that earlier releases do not look like changes in the mix
+//! of requests.
 
 use std::ops::Range;
 
 use super::call_paths::{CallPaths, CostColumn};
 
-/// Two costs move together if their ratio varies by less than this, beyond the noise of sampling.
+/// Two costs count as rising and falling together if their ratio varies over time by less than this fraction, apart from sampling noise.
 const TOGETHER: f64 = 0.06;
-/// One kind of work can serve as a control for another if the ratio of their costs varies by less than this.
+/// The traffic of one kind of request can be estimated from another kind if the ratio of their costs varies over time by less than this
+/// fraction.
 const SIMILAR: f64 = 0.15;
-/// A path with less than this fraction of the history's cost neither splits its callers into pieces nor starts a new
-/// kind.
+/// A call path with less than this fraction of the total cost is too small to count as a separate kind of request. It also does not cause
+/// its caller's subtree to be split.
 const SHARE_MIN: f64 = 0.002;
 const KINDS_MAX: usize = 64;
-/// A kind with at least this fraction of the cost counts as the majority of the work.
+/// A kind of request with at least this fraction of the cost is the bulk of the traffic. It is never treated as varying independently of
+/// the rest.
 const MOST: f64 = 2.0 / 3.0;
 
-/// Earlier profiles of a service, with one column of sample counts per slice of time.
+/// The earlier profiles of a service, as sample counts per call path for each time slice.
 #[derive(Debug, Default)]
 pub(crate) struct CostHistory<'a> {
     pub(crate) columns: Vec<&'a CostColumn>,
-    /// The total running time of all processes in each column, in milliseconds.
+    /// For each time slice, the total running time of all its processes, in milliseconds.
     times: Vec<f64>,
-    /// The ranges of `columns` that have the same code.
+    /// The ranges of consecutive time slices in `columns` during which the service's code did not change.
     runs: Vec<Range<usize>>,
 }
 
@@ -39,14 +42,17 @@ pub(crate) struct RatioScatter {
 }
 
 impl RatioScatter {
-    /// The relative variance beyond the noise of sampling. It can be negative by chance, and is infinite if there is nothing to compare.
+    /// Returns the relative variance of the ratio, without the part that is sampling noise. It can be negative by chance, and is infinite
+    /// if there is nothing to compare.
     fn variance(self) -> f64 {
         if self.leverage > 0.0 { (self.chi_square - self.freedom) / self.leverage } else { f64::INFINITY }
     }
 
-    /// The variance to assume in a test. It is raised for a short history, which may have been calm by chance.
+    /// Returns the relative variance of the ratio that a test should assume. It is raised if there are few time slices, because they may
+    /// have been calm by chance.
     pub(crate) fn cautious_variance(self) -> f64 {
-        // With few samples, a part of the excess is chance, and the noise of sampling is counted separately.
+        // Without real variation, chi-square is about equal to its degrees of freedom. Subtract that and one standard deviation, because
+        // this part is sampling noise, which is counted separately.
         let excess = self.chi_square - self.freedom - (2.0 * self.freedom).sqrt();
         if self.freedom > 0.0 && excess > 0.0 { excess / self.leverage * (1.0 + 6.0 / self.freedom) } else { 0.0 }
     }
@@ -59,8 +65,8 @@ impl RatioScatter {
 }
 
 impl<'a> CostHistory<'a> {
-    /// Builds a history from runs of slices that have the same code. Each slice comes with the total running time of its processes, in
-    /// milliseconds. With a single slice, all work is of one kind.
+    /// Builds a history from groups of consecutive time slices, one group per version of the code. Each slice comes with the total running
+    /// time of its processes, in milliseconds. With a single slice, no kinds of request can be told apart.
     pub(crate) fn from_runs(runs: impl IntoIterator<Item = Vec<(&'a CostColumn, i64)>>) -> Self {
         let mut history = Self::default();
         for run in runs {
@@ -80,7 +86,7 @@ impl<'a> CostHistory<'a> {
         !self.scatter(&self.series(paths), &self.times).exceeds(TOGETHER)
     }
 
-    /// The degrees of freedom: the number of slices, less one for each run.
+    /// Returns the degrees of freedom: the number of time slices, minus one for each version of the code.
     pub(crate) fn count_freedom(&self) -> usize {
         self.runs.iter().map(|run| run.len().saturating_sub(1)).sum()
     }
@@ -96,8 +102,8 @@ impl<'a> CostHistory<'a> {
             if own < 1.0 || rest < 1.0 {
                 continue;
             }
-            // If the ratio is constant, each slice's count is binomial with this share. Pearson's statistic measures the deviation from
-            // that.
+            // If the ratio is constant, each sample belongs to `one` with the probability `share`, in every time slice. Pearson's
+            // chi-square statistic measures how far the slices deviate from that.
             let share = own / (own + rest);
             for (count, all) in
                 one.iter().zip(other).map(|(one, other)| (one, one + other)).filter(|counts| counts.1 > 0.0)
@@ -118,7 +124,8 @@ impl<'a> CostHistory<'a> {
 pub(crate) struct WorkKind {
     /// The node ranges of the call paths, ascending and disjoint.
     pub(crate) paths: Vec<Range<usize>>,
-    /// The indexes of the kinds that can serve as controls for this one, the most similar first.
+    /// The indexes of the kinds whose traffic varies so similarly that this kind's traffic can be estimated from them. The most similar
+    /// comes first.
     pub(crate) similar: Vec<usize>,
     /// Whether the cost of this kind follows the sum of all other work, as that of a garbage collector does.
     pub(crate) follows_all: bool,
@@ -130,20 +137,23 @@ pub(crate) struct WorkKind {
 }
 
 impl WorkKind {
-    /// Creates a kind that was not learnt from the history. If earlier kinds in the list have the same paths, this one takes precedence.
+    /// Creates a kind of request from given call paths, instead of learning it from earlier profiles. Append it to the list of kinds,
+    /// because the last kind that lists a path gets it.
     pub(crate) fn from_paths(paths: Vec<Range<usize>>) -> Self {
         Self { paths, is_assumed: true, ..Self::default() }
     }
 }
 
-/// Groups the call paths into kinds of work. Paths that have no cost in the history belong to no kind.
+/// Groups the call paths by the kind of request that they serve: paths whose costs rise and fall together in `history` form one kind. Paths
+/// without a cost in `history` belong to no kind.
 pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> Vec<WorkKind> {
     let nodes = 0..call_paths.count_nodes();
     let all =
         CostColumn::from_node_costs(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
     let least = all.total() * SHARE_MIN;
     let mut pieces = cut(call_paths, history, &all, least);
-    // The costliest pieces come first, so that they start the kinds, and the small, noisy ones join them.
+    // Each subtree either joins a kind of request that varies like it, or starts a new kind. Take the costliest first, so that the small,
+    // noisy ones join and do not start kinds.
     pieces.sort_by(|left, right| all.cost_of(right).total_cmp(&all.cost_of(left)));
     let mut kinds: Vec<WorkKind> = Vec::new();
     for piece in pieces.into_iter().filter(|piece| all.cost_of(piece) > 1e-3) {
@@ -167,8 +177,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> 
         let rest: Vec<f64> =
             history.columns.iter().zip(&kinds[at].series).map(|(all, own)| all.total() - own).collect();
         let of_all = history.scatter(&kinds[at].series, &rest);
-        // Exclude a kind that has most of the work: it would seem independent even if only the small remainder were
-        // unsteady.
+        // Does this kind vary independently of the rest? Never assume so for a kind with most of the cost. Its ratio to the rest would vary
+        // even if only the small rest were unsteady.
         kinds[at].has_own_traffic = of_all.exceeds(SIMILAR) && all.cost_of_paths(&kinds[at].paths) < MOST * all.total();
         kinds[at].follows_all =
             of_all.variance() <= similar.first().map_or(f64::INFINITY, |best| best.1).min(TOGETHER * TOGETHER);

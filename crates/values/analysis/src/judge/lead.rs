@@ -1,12 +1,16 @@
-//! Chooses the *lead*: the function that a finding or a comparison names.
+//! Chooses the *lead*: the function that a finding or a comparison reports as the cause of a regression.
 //!
-//! When one function gets slower, all its callers grow too, and so do the library functions that it calls. Many functions therefore
-//! pass a test. The choice among them has two steps:
+//! When one function gets slower, all its callers grow too, and so do the library functions that it calls. Many functions therefore show a
+//! significant growth, and are called *suspects*. The lead is chosen in two steps:
 //!
-//! 1. The *source* is the tested function that has most of the additional cost and little else. It is often a library function.
-//! 2. The lead is the deepest function of own code that has the source's additional cost below it, because a person can change that.
-//!    It need not have passed a test itself, so the name does not depend on thresholds. If only a small part deep within a library
-//!    call has grown, the library has changed and not its use. The source then leads, and the own caller explains it.
+//! 1. Find the *source*: the suspect that has most of the additional cost and little other cost. It is often a library function.
+//! 2. Find the deepest function of the application itself (its *own code*) that includes this additional cost. That is the lead.
+//!
+//! Application code is preferred because a developer can change it. The lead need not be a suspect itself, so the choice does not depend on
+//! thresholds.
+//!
+//! There is one exception. If only a small part deep within a library call grew, the library has changed and not its use. The source is
+//! then the lead, and the explanation names its caller in the application.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,21 +23,21 @@ use super::own_code::OwnCode;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
-/// Functions whose scores reach this fraction of the best explain the cost equally well.
+/// Functions are scored by how well they explain the additional cost. All that reach this fraction of the best score count as equally good.
 const ALIKE: f64 = 0.9;
 /// A function accounts for a growth on its own if it has this fraction of the additional cost.
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
-/// A caller in own code is named as the cause if it has this fraction of the growth. One half would be too low: if two
-/// callers grew equally, one of them exceeds half by chance.
+/// An application function is blamed for the growth of a library if its calls have at least this fraction of that growth. One half would be
+/// too low: if two callers grew equally, one of them exceeds half by chance.
 const CALLER_SHARE_MIN: f64 = 2.0 / 3.0;
 /// A caller is *large* if its expected cost exceeds its additional cost by this factor. Its name then says little about the change.
 const CALLER_SIZE_MAX: f64 = 3.0;
-/// Own code is named before the runtime if it adds at least this fraction of what the runtime adds, because code that
-/// allocates more also makes the runtime busier.
+/// Application code is reported before the runtime (such as the garbage collector) if its additional cost is at least this fraction of the
+/// runtime's. The reason is that code that allocates more also makes the runtime busier.
 pub(crate) const OWN_CODE_SHARE_MIN: f64 = 1.0 / 3.0;
-/// At most this many leads are chosen.
+/// At most this many functions are reported as the causes of a regression.
 const LEADS_MAX: usize = 4;
 
 /// A function that costs more than expected. The growth is in samples of the candidate.
@@ -44,8 +48,8 @@ pub(crate) struct SuspectFunction<'a> {
 }
 
 impl SuspectFunction<'_> {
-    /// Returns the square of the additional cost, measured in standard errors of sampling. The score is high if the
-    /// function has much additional cost and little other cost.
+    /// Scores how well this function explains a regression. The score is high if the function has much additional cost and little other
+    /// cost. It is the square of the additional cost divided by its sampling variance.
     fn score(&self) -> f64 {
         self.growth.excess().powi(2) / (self.growth.actual + self.growth.expected)
     }
@@ -64,40 +68,44 @@ impl SuspectFunction<'_> {
 pub(crate) struct LeadFunction<'a> {
     /// The function that a person should look at.
     pub(crate) function: &'a Function,
-    /// The suspect whose growth is reported. It is `function` itself if that passed the test, and otherwise `source`.
+    /// The function whose growth is reported in numbers. It is `function` if the growth of that function passed the test, and otherwise
+    /// `source`.
     pub(crate) measured: SuspectFunction<'a>,
-    /// The suspect that has most of the additional cost and little else.
+    /// The function in which the growth shows most clearly: it has most of the additional cost and little other cost. It is often a library
+    /// function.
     pub(crate) source: SuspectFunction<'a>,
     pub(crate) explanation: Explanation,
-    /// Whether the named function is own code.
+    /// Whether `function` is application code, as opposed to a library or the runtime.
     pub(crate) is_own: bool,
 }
 
 impl LeadFunction<'_> {
-    /// Whether the stated growth is that of the named function itself.
+    /// Whether the reported growth was measured in the blamed function itself, and not in a related one such as its callee.
     pub(crate) fn is_measured(&self) -> bool {
         self.function.name == self.measured.function.name
     }
 
-    /// Whether the lead is work of the runtime, such as garbage collection, that could not be traced to own code.
+    /// Whether the blamed function belongs to the runtime, such as the garbage collector, and no application code was found that causes its
+    /// growth.
     pub(crate) fn is_side_effect(&self) -> bool {
         !self.is_own && (self.explanation.cause.is_some() || self.function.name.starts_with("runtime."))
     }
 }
 
-/// Chooses the functions to name as the causes of a growth between two sides.
+/// Chooses the functions to report as the causes of a growth in cost from the baseline to the candidate.
 pub(crate) struct LeadFinder<'a, 'b> {
     pub(crate) call_paths: &'a CallPaths,
     /// The baseline and the candidate.
     pub(crate) sides: [&'b CostColumn; 2],
     pub(crate) replaced: &'b Replacements,
     pub(crate) own_code: &'b OwnCode,
-    /// Finds the controls of a function.
+    /// Returns the prediction of what a function would cost if its code were unchanged.
     pub(crate) expect: &'b dyn Fn(&Function) -> ExpectedCost,
 }
 
 impl<'a> LeadFinder<'a, '_> {
-    /// Returns the leads that explain all suspects, the most important first.
+    /// Returns the functions to report as the causes, the most important first. `suspects` are all functions that cost more than expected,
+    /// which includes the callers and callees of the real causes.
     pub(crate) fn choose(&self, mut suspects: Vec<SuspectFunction<'a>>) -> Vec<LeadFunction<'a>> {
         let mut leads: Vec<LeadFunction<'a>> = Vec::new();
         while leads.len() < LEADS_MAX
@@ -113,13 +121,13 @@ impl<'a> LeadFinder<'a, '_> {
         leads
     }
 
-    /// Whether a suspect grew only because it is a caller or a callee of a lead.
+    /// Whether the function `other` grew only because it is a caller or a callee of `lead`, a cause that was already chosen.
     fn is_explained_by(&self, lead: &LeadFunction<'_>, other: &SuspectFunction<'_>) -> bool {
         let shared =
             |function: &Function| self.sides[1].cost_of_paths(&intersect(&other.function.paths, &function.paths));
         let shared_cost = shared(lead.measured.function).max(shared(lead.source.function));
-        // Nearly all functions call into the runtime, so a small overlap with the runtime does not explain the growth
-        // of own code.
+        // Nearly all functions call into the runtime. So the runtime explains the growth of an application function only if their shared
+        // cost is most of that growth.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
             return shared_cost > MOST * other.growth.excess();
         }
@@ -132,7 +140,8 @@ impl<'a> LeadFinder<'a, '_> {
         let deepest_own = equals()
             .filter(|suspect| self.own_code.contains(suspect.function))
             .max_by_key(|suspect| suspect.function.depth);
-        // If no own code qualifies, prefer the outermost library function, because that is the one that users call.
+        // If none of the best functions is application code, prefer the outermost library function, because that is the one that users
+        // call.
         let best = deepest_own.or_else(|| equals().min_by_key(|suspect| suspect.function.depth))?;
         // Name the garbage collector as a whole, because its internal functions mean little to users.
         let is_its_collector = |suspect: &&SuspectFunction<'_>| {
@@ -143,7 +152,7 @@ impl<'a> LeadFinder<'a, '_> {
         Some(*suspects.iter().find(is_its_collector).unwrap_or(best))
     }
 
-    /// Finds the function of own code that is responsible for the growth of `source`.
+    /// Finds the application function that is responsible for the growth of `source`, which is often a library function. Failing that, `source` itself is blamed.
     fn trace(&self, source: SuspectFunction<'a>, suspects: &[SuspectFunction<'a>]) -> LeadFunction<'a> {
         let excess = self.spread_excess(&source);
         let mut distant_caller = None;
@@ -166,14 +175,14 @@ impl<'a> LeadFinder<'a, '_> {
         LeadFunction { function, measured, source, explanation, is_own: self.own_code.contains(function) }
     }
 
-    /// Whether the library itself seems to have changed, and not its use by `caller`.
+    /// Whether the library itself seems to have changed, and not the way in which the application function `caller` uses it.
     ///
-    /// More or larger calls make a whole library call grow. If only a small inner part of that call grew, and the caller as a whole hardly
-    /// did, the caller's name would send a person to a large function that has not changed.
+    /// If `caller` made more or larger calls, the whole library call would grow. If only a small inner part of that call grew, and `caller`
+    /// as a whole hardly did, the library is blamed. Naming `caller` would send a developer to a large function that has not changed.
     fn is_change_within_library(&self, source: &SuspectFunction<'_>, caller: &Function) -> bool {
         let [before, after] = self.sides;
-        // Own code can be the cause of a new call or of runtime work at any depth, so the library is not blamed for
-        // these.
+        // Do not blame the library for a new call, or for activity of the runtime such as garbage collection. Application code can cause
+        // both, however deep in the library they appear.
         if source.growth.is_new() || self.find_cause(source).is_some() {
             return false;
         }
@@ -196,7 +205,7 @@ impl<'a> LeadFinder<'a, '_> {
         is_caller_large && cost_of_source < MOST * cost_of_calls
     }
 
-    /// Returns the work of the runtime that has most of a suspect's additional cost.
+    /// Returns the activity of the runtime, such as garbage collection, that has most of a function's additional cost, if there is one.
     fn find_cause(&self, suspect: &SuspectFunction<'_>) -> Option<RuntimeWork> {
         let has_most = |work: &RuntimeWork| {
             let paths_of_work = intersect(&suspect.function.paths, &self.call_paths.paths_of(*work));
@@ -205,20 +214,20 @@ impl<'a> LeadFinder<'a, '_> {
         RuntimeWork::ALL.into_iter().find(has_most)
     }
 
-    /// Whether nearly all of a function's cost is its own. This identifies routines in C or assembly, such as `memcpy`,
-    /// among the names without a package.
+    /// Whether nearly all of a function's cost is self cost. Among the names without a package, this identifies routines in C or assembly,
+    /// such as `memcpy`.
     fn is_leaf(&self, function: &Function) -> bool {
         let own_cost: f64 = function.paths.iter().map(|path| self.sides[1].own(path.start)).sum();
         own_cost >= NEARLY_ALL * self.sides[1].cost_of_paths(&function.paths)
     }
 
-    /// Returns the additional samples of a suspect in each of its nodes. All other nodes have 0.
+    /// Distributes a function's additional samples over the call tree nodes in and below its calls. All other nodes get 0.
     fn spread_excess(&self, suspect: &SuspectFunction<'_>) -> CostColumn {
         let [before, after] = self.sides;
         let paths = &suspect.function.paths;
         let expected = (self.expect)(suspect.function).expect_nodes(before, after);
-        // The test may have had other evidence about the work, such as a known load. Scale the expected costs so that their sum agrees with
-        // the test.
+        // The test that found this growth may have estimated the traffic differently, for example from a known load. Scale the expected
+        // costs of the nodes, so that their sum agrees with that test.
         let expected_by_test = after.cost_of_paths(paths) * suspect.growth.expected / suspect.growth.actual.max(1e-9);
         let correction = expected_by_test / expected.cost_of_paths(paths).max(1e-9);
         let excess_of = |node: usize| match contains(paths, node) {
@@ -228,14 +237,15 @@ impl<'a> LeadFinder<'a, '_> {
         CostColumn::from_node_costs((0..self.call_paths.count_nodes()).map(excess_of))
     }
 
-    /// Whether a node is a call of own code. Replaced callees are excluded, because the whole cost of a renamed
-    /// function would look like growth.
+    /// Whether a node is a call of application code, as opposed to a library. Renamed or replaced functions are excluded, because their
+    /// whole cost would look like growth.
     fn is_own_call(&self, node: usize) -> bool {
         self.call_paths.function_of(node).is_some_and(|function| self.own_code.contains(function))
             && !contains(&self.replaced.paths, node)
     }
 
-    /// Returns the deepest function of own code that is the source or is called by it, and that has nearly all of its growth.
+    /// Returns the deepest application function that has nearly all of the growth of `source`. It is `source` itself, or a function that
+    /// `source` calls directly or indirectly.
     fn find_own_code_within(&self, source: &SuspectFunction<'_>, excess: &CostColumn) -> Option<&'a Function> {
         let depth_if_it_has_growth = |function: &Function| {
             let is_within = |path: &&Range<usize>| contains(&source.function.paths, path.start);
@@ -249,16 +259,18 @@ impl<'a> LeadFinder<'a, '_> {
         candidates.max_by_key(|(depth, _)| *depth).map(|(_, function)| function)
     }
 
-    /// Charges the growth of each node to its nearest caller in own code, and returns the caller that gets clearly most of it.
+    /// Attributes the growth of each call tree node to its nearest caller in application code. Returns the caller that gets more than two
+    /// thirds of the growth.
     ///
     /// If a library became slower for all its callers, there is no such caller.
     fn find_own_caller(&self, excess: &CostColumn) -> Option<&'a Function> {
-        // An owner of 0, the root, means that the node has no caller in own code.
+        // For each node, its nearest caller in application code. The value 0 (the root) means that the node has no such caller.
         let mut owners = vec![0; self.call_paths.count_nodes()];
-        // Parents are numbered before their children, so one pass finds each node's nearest caller in own code.
+        // Parents are numbered before their children, so one pass finds each node's nearest caller in application code.
         for node in 1..owners.len() {
             let parent = self.call_paths.parent(node);
-            // A caller of unknown origin may be own code itself, so the search must not pass it.
+            // If it is unknown whether a caller is a library or application code, do not blame a function further up: this caller may be
+            // the cause.
             let is_unknown = |caller: &Function| self.own_code.is_unknown(caller) && !self.is_leaf(caller);
             if self.is_own_call(node) {
                 owners[node] = node;
@@ -322,7 +334,8 @@ impl<'a> LeadFinder<'a, '_> {
     }
 }
 
-/// If the first lead is only work of the runtime, moves the own code that probably causes it to the front.
+/// If the first cause is only an activity of the runtime, such as garbage collection, moves the application function that probably triggers
+/// it to the front.
 fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
     let least = OWN_CODE_SHARE_MIN * first.measured.growth.excess();
@@ -334,8 +347,8 @@ fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     }
 }
 
-/// Returns the deepest existing caller of a new function. This is for profilers whose names have no package, where own
-/// code cannot be recognised. The new function may belong to a library, so its caller is the safer choice.
+/// If `source` is a new function, returns its deepest caller that existed before. This is for profilers whose names have no package, so
+/// that application code cannot be told from libraries. The new function may belong to a library, so its caller is the safer one to blame.
 fn find_caller_of_new<'a>(
     source: &SuspectFunction<'_>,
     suspects: &[SuspectFunction<'a>],

@@ -6,16 +6,18 @@ use super::call_paths::{CallPaths, CostColumn, Function, complement, intersect, 
 use super::controls::Controls;
 use super::kinds::WorkKind;
 
-/// A path has lost or gained cost if it differs from its expected cost by this factor, and by this many standard errors of sampling.
+/// A call path has clearly lost or gained cost if it differs from its expected cost by the factor `FACTOR`. The difference must also exceed
+/// `STANDARD_ERRORS_MIN` standard errors of sampling noise.
 const FACTOR: f64 = 1.25;
 const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// If a whole kind of work has vanished, its load is unknown. It is assumed to have grown by this factor relative to
-/// the total.
+/// If nearly all code of one kind of request has vanished, as after a rename, its traffic cannot be estimated. It is then assumed to have
+/// grown by this factor more than the total cost.
 const UNKNOWN_GROWTH: f64 = 2.5;
-/// This fraction of a caller's own cost can move into a new callee without a detectable drop in the caller.
+/// Up to this fraction of a caller's self cost can move into a new callee without a detectable drop in the caller's cost.
 const UNNOTICED: f64 = 0.1;
 
-/// The paths whose cost clearly fell or rose.
+/// The call paths whose cost clearly fell or rose from the baseline to the candidate. They show whether a function's additional cost has
+/// only moved there.
 #[derive(Debug)]
 pub(crate) struct MovedCost<'a> {
     call_paths: &'a CallPaths,
@@ -63,7 +65,8 @@ impl<'a> MovedCost<'a> {
         Self { call_paths, losses: book(&expected, after), gains: book(after, &expected), expected, vanished }
     }
 
-    /// Estimates how much of the additional cost in a function's `judged` paths may have moved there from other paths.
+    /// Estimates how many of a function's additional samples may have moved there from other call paths. Only the function's call paths in
+    /// `judged` are considered.
     pub(crate) fn moved_into(&self, function: &Function, judged: &[Range<usize>], after: &CostColumn) -> f64 {
         let call_paths = self.call_paths;
         let paths = &function.paths;
@@ -80,7 +83,8 @@ impl<'a> MovedCost<'a> {
         let is_new = |path: &&Range<usize>| self.expected.cost_of(path) * 10.0 < after.cost_of(path);
         let of_caller =
             |path: &Range<usize>| after.cost_of(path).min(UNNOTICED * self.expected.own(call_paths.parent(path.start)));
-        // The cost may come from siblings, from anywhere in the tree, or from the self cost of the callers. The largest estimate counts.
+        // The cost may have moved from other callees of the same caller, from anywhere in the tree, or from the caller's self cost. Use the
+        // largest of the three estimates.
         nearby.max(anywhere).max(grown().filter(is_new).map(of_caller).sum())
     }
 }

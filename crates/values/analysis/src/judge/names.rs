@@ -41,7 +41,7 @@ pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
 /// Removes hashes, addresses and source locations from a name, including those that the decoders of earlier Flamelake
 /// releases left in it.
 fn remove_build_details(name: &str) -> Cow<'_, str> {
-    // `contains` is many times faster than `find`, and few names have a mark.
+    // Check with `contains` first. It is many times faster than `find`, and few names contain one of the markers.
     if let Some(end) =
         UNSTABLE_AFTER.iter().filter(|mark| name.contains(*mark)).find_map(|mark| Some(name.find(mark)? + mark.len()))
     {
@@ -96,7 +96,8 @@ fn remove_task_ids(name: &str) -> Option<String> {
     (kept.len() < name.len()).then_some(kept)
 }
 
-/// Whether a frame stands for a process or a thread. It can have the name of a script, but it is not code.
+/// Whether a stack frame stands for a process or a thread, and not for a function. Such a frame can have the name of a script, and so look
+/// like code.
 pub(crate) fn is_task_frame(name: &str) -> bool {
     ["process ", "thread "]
         .iter()

@@ -1,19 +1,18 @@
-//! Estimates how far a function can differ between two sides that run the same code.
+//! Estimates how much a function's cost can differ by chance between a baseline and a candidate that run the same code.
 //!
-//! The profiles of one process are not independent, so their number says little. The noise has four sources:
+//! The profiles of one process are not independent, so their number says little about the noise. The noise has four sources:
 //!
-//! 1. The variation from one slice of time to the next, which averages out.
-//! 2. Slow variation, which does not.
+//! 1. The variation from one time slice to the next, which averages out.
+//! 2. Slow variation, which does not average out.
 //! 3. The differences between processes.
-//! 4. All other causes of differences between the sides. They appear as scatter among the functions, most of which did
-//!    not change.
+//! 4. All other differences between baseline and candidate. They appear as scatter among the functions, most of which did not change.
 
 /// Minimum number of values for a robust estimate. With fewer, their scatter cannot be distinguished from real changes
 /// of single values.
 pub(crate) const ROBUST_COUNT_MIN: usize = 8;
 /// The median of the square of a standard normal value.
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
-/// An estimate clearly exceeds another if it is larger by this many of its standard errors.
+/// A measured variance counts as clearly larger than an expected one if the difference is at least this many standard errors.
 const CLEARLY: f64 = 2.0;
 /// The efficiency of a median: the fraction of the degrees of freedom that it retains.
 const MEDIAN_EFFICIENCY: f64 = 0.4;
@@ -22,12 +21,13 @@ const MEDIAN_EFFICIENCY: f64 = 0.4;
 pub(crate) const TRIM_STANDARD_ERRORS: f64 = 2.7;
 const TRIMMED_SQUARE: f64 = 0.943;
 
-/// One row per slice or process of a side: a function's cost per unit of work, and the amount of work, which is the weight of the row.
+/// A function's cost in each time slice or process of the baseline or the candidate. Each row holds the cost divided by the traffic, and
+/// the traffic, which is the row's weight.
 #[derive(Default)]
 pub(crate) struct WeightedLevels(Vec<(f64, f64)>);
 
 impl WeightedLevels {
-    /// Builds the rows from pairs of cost and work. The cost of a pair without work is added to the next pair.
+    /// Builds the rows from pairs of a cost and its traffic. If a pair has no traffic, its cost is added to the next pair.
     pub(crate) fn new(costs_and_work: impl Iterator<Item = (f64, f64)>) -> Self {
         let mut carried = 0.0;
         let rows = costs_and_work.filter_map(|(cost, work)| {
@@ -57,7 +57,8 @@ impl WeightedLevels {
         let mut value = 0.0;
         let mut squares = 0.0;
         for (level, weight) in self.0.iter().map(|(level, work)| (level, work / whole)) {
-            // A heavy row pulls the mean towards itself, which hides a part of its deviation.
+            // A row with a large weight pulls the mean towards itself, so its deviation looks too small. Dividing by `1 - weight` corrects
+            // that.
             value += ((level - mean) * weight).powi(2) / (1.0 - weight).max(0.05);
             squares += weight * weight;
         }
@@ -82,13 +83,13 @@ impl WeightedLevels {
         (squares * (1.0 - CLEARLY / count.sqrt()) - self.jumps().sum::<f64>()).max(0.0) / count
     }
 
-    /// Estimates the variance of the mean that is due to short-term jitter. It uses medians, so that the phases and
-    /// periodic jobs of a benchmark count as load and not as noise.
+    /// Estimates the variance of the mean that is due to short-term jitter. It uses medians, so that a few unusual time slices do not count
+    /// as noise. In a benchmark, such slices are its phases or periodic jobs, which are part of the load.
     pub(crate) fn jitter(&self) -> Variance {
         let middle = quantile(self.0.iter().map(|row| row.0), 0.5);
         let count = self.0.len() as f64;
         let square = quantile(self.0.iter().map(|row| (row.0 - middle).powi(2)), 0.5).min(quantile(self.jumps(), 0.5));
-        // The smaller of two medians is too small by about a quarter.
+        // `square` is the smaller of two estimates, which makes it about a quarter too low on average. Dividing by 0.75 corrects that.
         let value = if count < 3.0 { 0.0 } else { square / MEDIAN_SQUARE / 0.75 / count };
         Variance { value, freedom: (MEDIAN_EFFICIENCY * count).max(1.0) }
     }
@@ -126,14 +127,16 @@ impl Variance {
         Self { value: (self.value - margin * expected).max(0.0), ..self }
     }
 
-    /// The variance of the difference of two means, if the slices are independent.
+    /// Returns the variance of the difference between the baseline's mean and the candidate's mean, assuming that their time slices are
+    /// independent.
     pub(crate) fn from_slices(sides: &[WeightedLevels; 2]) -> Self {
         let [short, long] =
             if sides[0].work() < sides[1].work() { [&sides[0], &sides[1]] } else { [&sides[1], &sides[0]] };
         let mut own = short.variance();
         let other = long.variance();
         let ratio = long.work() / short.work();
-        // A much shorter side can miss the rare peaks of a function, and then looks cheap and steady by luck.
+        // If the baseline or the candidate is much shorter than the other, it can miss the rare peaks of a function. It then looks cheap
+        // and steady by luck, so assume that it varies at least as much as the longer one.
         if ratio > 2.0 && short.mean() < long.mean() {
             own.value = own.value.max(other.value * ratio);
         }
@@ -141,15 +144,15 @@ impl Variance {
         Self { freedom: sum.freedom.min(own.freedom * (1.0 + 1.0 / ratio).powi(2)), ..sum }
     }
 
-    /// Estimates the variance that slow drift adds to the difference of the sides. For a random walk, it is four times
-    /// the variance within a side. The steadier side is used, because the other may contain a release, which is a real
-    /// change.
+    /// Estimates the variance that slow drift adds to the difference between the baseline and the candidate. For a random walk, that is
+    /// four times the variance of the drift within one of them. The steadier of the two is used, because the other may contain a release,
+    /// which is a real change.
     pub(crate) fn from_drift(sides: &[WeightedLevels; 2]) -> Self {
         Self { value: 4.0 * sides[0].drift().min(sides[1].drift()), freedom: 4.0 }
     }
 
-    /// Estimates the variance between processes. Both sides are pooled, so that a side with a single process uses the
-    /// spread of the other side.
+    /// Estimates the variance between processes. The baseline and the candidate are pooled, so that there is an estimate even if one of
+    /// them has only a single process.
     pub(crate) fn from_processes(sides: &[WeightedLevels; 2]) -> Self {
         let of_means = sides.each_ref().map(WeightedLevels::variance);
         let squares: f64 = of_means.iter().map(|side| side.value * (side.freedom + 1.0) * side.freedom).sum();
@@ -157,10 +160,11 @@ impl Variance {
         Self { value: squares / freedom.max(1.0), freedom }
     }
 
-    /// Estimates the additional variance that is needed to explain the scatter between functions. Each entry holds a
-    /// function's residual and its already known variance.
+    /// Estimates the noise that the known sources do not explain, from how widely the changes of the functions scatter. Each entry holds a
+    /// function's residual (its unexplained change) and the variance from the known sources.
     pub(crate) fn from_scatter(functions: &[(f64, f64)]) -> Self {
-        // The median is robust but imprecise, so it only decides which functions are left out at first.
+        // Start with an estimate from the median, which is robust but imprecise. It only selects the outliers that the first round of the
+        // loop leaves out.
         let mut value = quantile(functions.iter().map(|(one, known)| one * one / MEDIAN_SQUARE - known), 0.5).max(0.0);
         for _ in 0..ROBUST_COUNT_MIN {
             let mut sum = 0.0;

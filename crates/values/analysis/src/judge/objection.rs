@@ -9,23 +9,24 @@ use serde::{Deserialize, Serialize};
 pub enum Objection {
     /// The additional cost is below the reporting threshold.
     TooSmall,
-    /// The growth is in new callees that replace old ones, so their caller is judged instead.
+    /// The growth is in new functions that replace old ones, as after a rename. Their common caller is judged instead.
     Replaced,
     /// The function's cost per process is unchanged, and its share rose only because the load fell.
     ConstantWork,
-    /// The other functions changed too unevenly to estimate the change of work.
+    /// The growth may be due to more requests. The other functions changed too unevenly to estimate the change in traffic.
     UnclearWork,
-    /// The growth is absent for a part of the time.
+    /// The growth does not show throughout the candidate's time range.
     NotLasting,
     /// The cost has moved here from other functions.
     Moved,
-    /// The same requests have become cheaper by as much in other functions.
+    /// Other functions that serve the same requests became cheaper, which makes up for most of the growth.
     Outweighed,
     /// The program is still warming up.
     WarmUp,
     /// The growth is within the random variation.
     Noise,
-    /// The function is compared mostly with one other function, which may have become faster instead.
+    /// The traffic was estimated mostly from one other function. That function may have become faster, which would make this one only seem
+    /// slower.
     FasterNeighbour,
     /// Too few processes show the growth.
     OddProcess,

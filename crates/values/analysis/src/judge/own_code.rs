@@ -1,9 +1,8 @@
 //! Identifies a program's *own code*: the functions that its authors wrote, as opposed to libraries and the runtime.
 //!
-//! A name alone is weak evidence: a little-known library looks like own code, and the profilers of Node.js and Python
-//! store the file separately from the name. Queries can also use files, binaries and the tenant's corrections, so
-//! callers query for the functions that pass the stack filter `own`. If that returns nothing, own code is guessed from
-//! names.
+//! A name alone is weak evidence. A little-known library looks like own code, and the profilers of Node.js and Python store the file
+//! separately from the name. The stack filter `own` of queries knows more: it also uses files, binaries and the tenant's corrections. So
+//! callers query for the functions that pass this filter. If that returns nothing, own code is guessed from names.
 
 use flamelake_model::package::{NO_PACKAGE, package_of};
 use foldhash::HashSet;
@@ -11,11 +10,13 @@ use foldhash::HashSet;
 use super::call_paths::Function;
 use super::names::{is_task_frame, stable_name};
 
-/// The set of functions that are a program's own code. The default value guesses own code from function names.
+/// The set of functions that a program's authors wrote, as opposed to libraries and the runtime. The default value guesses this from
+/// function names.
 #[derive(Clone, Debug, Default)]
 pub struct OwnCode {
     names: HashSet<String>,
-    /// Whether some of `names` have no package. If so, the query must have recognised own code by its files.
+    /// Whether some of `names` have no package. If so, the query must have recognised application code by its source files, so names
+    /// without a package can be classified too.
     has_bare_names: bool,
 }
 
@@ -29,12 +30,13 @@ impl OwnCode {
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
         let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
-        // Runtime work is excluded here, because CLI commands mark the garbage collector as own code only to keep it in
-        // the filter `own`.
+        // Functions of the runtime never count as application code here. CLI commands list the garbage collector as such only so that the
+        // stack filter `own` keeps its samples.
         is_listed && function.work.is_none() && !is_task_frame(&function.name)
     }
 
-    /// Whether it is unknown if a function is own code, as with names without a package in folded stacks.
+    /// Whether there is no way to tell if a function is application code or a library. That is the case for names without a package, as in
+    /// folded stacks.
     pub(crate) fn is_unknown(&self, function: &Function) -> bool {
         !self.has_bare_names && package_of(&function.name) == NO_PACKAGE
     }

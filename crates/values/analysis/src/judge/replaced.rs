@@ -5,24 +5,27 @@ use std::ops::Range;
 
 use super::call_paths::{CallPaths, CostColumn, join_ranges};
 
-/// A path counts as missing on one side if its share there is less than this fraction of its share on the other side.
+/// A call path counts as missing from the baseline if its share there is less than this fraction of its share in the candidate, and vice
+/// versa.
 const TRACE: f64 = 0.02;
-/// A path clearly exists on only one side if the probability that all its samples fall there by chance is below this
-/// value.
+/// A call path can have all its samples in the baseline, or all in the candidate, by chance. It counts as clearly removed or added only if
+/// the probability of that is below this value.
 const CHANCE: f64 = 0.001;
-/// New callees that cost more than this many times as much as the vanished ones are additional work.
+/// New callees count as replacing the vanished callees only if they cost at most this many times as much. Otherwise they are treated as
+/// added code.
 const REPLACES_MAX: f64 = 5.0;
-/// Minifiers generate names of up to `SHORT_CHARS` characters. The code counts as minified again if at least
-/// `SHORT_NAMES_MIN` such names appeared, and as many disappeared.
+/// Minifiers generate names of up to `SHORT_CHARS` characters, which change with each build. Such renaming is assumed if at least
+/// `SHORT_NAMES_MIN` short names appeared, and at least as many disappeared.
 const SHORT_CHARS: usize = 3;
 const SHORT_NAMES_MIN: usize = 3;
 
-/// How the call paths of two sides differ.
+/// The call paths that were added, renamed or replaced between the baseline and the candidate.
 #[derive(Debug, Default)]
 pub(crate) struct Replacements {
-    /// The paths that replace each other, ascending.
+    /// The subtrees of vanished callees and of the new callees that replace them, as ascending ranges of node numbers.
     pub(crate) paths: Vec<Range<usize>>,
-    /// The outermost nodes that only the candidate has, each with the costliest callee that its caller has lost.
+    /// One entry for each caller that has gained callees in the candidate. It holds the node of the costliest new callee, and that of the
+    /// costliest vanished callee if there is one.
     pub(crate) new: Vec<(usize, Option<usize>)>,
     is_minified: bool,
 }
@@ -42,8 +45,8 @@ impl Replacements {
         let mut found = Self { is_minified, ..Self::default() };
         let mut callers = vec![0];
         while let Some(caller) = callers.pop() {
-            // For each side, find the costliest callee that the other side clearly lacks, and the total share of all
-            // callees that it lacks.
+            // Find the costliest callee that is clearly only in the baseline, and likewise for the candidate. Also add up the shares of all
+            // callees that are only in one of them.
             let mut costliest = [None::<usize>; 2];
             let mut shares = [0.0; 2];
             let mut differing = Vec::new();
@@ -58,7 +61,8 @@ impl Replacements {
                 for side in (0..2).filter(|side| own[*side]) {
                     shares[side] += share(side, &path);
                     let known = costliest[side].map_or(0.0, |other| share(side, &[call_paths.subtree(other)]));
-                    // A renamed function with many callers can have too few samples below each of them.
+                    // A renamed function with many callers can have too few samples below any one caller to prove that it appeared or
+                    // vanished. So also check all its calls together.
                     let is_clear_overall =
                         || call_paths.function_of(callee).is_some_and(|it| is_clearly_only_on(side, &it.paths));
                     if share(side, &path) > known
@@ -77,7 +81,7 @@ impl Replacements {
         Self { paths: join_ranges(found.paths), ..found }
     }
 
-    /// Whether a minifier chose the name, so that it can mean another function on the other side.
+    /// Whether a minifier generated the name, so that it can mean different functions in the baseline and in the candidate.
     pub(crate) fn is_arbitrary(&self, name: &str) -> bool {
         self.is_minified && is_short(name, &[' ', '.'])
     }

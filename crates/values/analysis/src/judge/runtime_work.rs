@@ -9,7 +9,7 @@ use crate::waste::rules::{COLLECTORS, matches};
 /// The name of V8's frame for garbage collection. The collector functions of other runtimes are also judged together
 /// under this name.
 pub(crate) const COLLECTOR: &str = "(garbage collector)";
-/// The garbage collector functions that no rule for known waste covers.
+/// Further functions of garbage collectors, in addition to `COLLECTORS`, the list that the rules for wasted CPU time use.
 const OTHER_COLLECTORS: &[&str] =
     &[COLLECTOR, "VM_GenCollectForAllocation::doit", "VM_ParallelGCFailedAllocation::doit", "gc_collect_main"];
 const COMPILERS: &[&str] =

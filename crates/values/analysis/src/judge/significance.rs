@@ -41,7 +41,8 @@ impl TestResult {
         [self.difference - reach, self.difference + reach]
     }
 
-    /// The largest standard error at which the difference would be significant at `level`, with twice the degrees of freedom.
+    /// Returns how small the standard error would have to be for this difference to be significant at `level`. It assumes that the
+    /// additional data would double the degrees of freedom.
     pub(crate) fn find_deciding_error(&self, level: f64) -> f64 {
         self.difference.abs() / quantile(level, 2.0 * self.freedom)
     }
@@ -55,8 +56,9 @@ fn quantile(two_sided: f64, freedom: f64) -> f64 {
     StudentsT::new(0.0, 1.0, freedom).map_or(0.0, |student| -student.inverse_cdf(two_sided / 2.0))
 }
 
-/// Applies the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the input; they can all be compared with
-/// one significance level. The weights must be positive, and their expected sum must be at most 1. The remainder is kept in reserve.
+/// Corrects p-values for multiple tests with the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the
+/// input, and they can all be compared with one significance level. Each weight is the share of that level that a test gets. The weights
+/// must be positive, and their expected sum must be at most 1. If it is less, the rest of the level stays unused.
 pub(crate) fn adjust_by_holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
     let mut order: Vec<usize> = (0..weighted.len()).collect();

@@ -11,7 +11,7 @@ const MIB: f64 = 1_048_576.0;
 pub enum Subject {
     /// CPU time in nanoseconds.
     Cpu,
-    /// Elapsed time in nanoseconds. It is judged only in services without CPU time.
+    /// Elapsed time in nanoseconds. It is checked for regressions only in services that have no CPU profiles.
     Wall,
     /// Allocated bytes.
     Allocations,
@@ -47,7 +47,8 @@ impl Subject {
         }
     }
 
-    /// Converts a stored amount per second to its display unit, such as cores. Returns the value and the unit.
+    /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores. Returns the
+    /// value and the unit.
     pub fn to_rate(self, per_second: f64) -> (f64, &'static str) {
         match self {
             Self::Cpu => (per_second / 1e9, "cores"),
@@ -56,7 +57,7 @@ impl Subject {
         }
     }
 
-    /// The usual stored value of one sample: 10 ms, or the 512 KiB between Go's sampled allocations.
+    /// Returns the value that most profilers record for one sample: 10 ms for time, or 512 KiB for allocations (Go's sampling interval).
     pub(crate) fn usual_sample(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 1e7 } else { MIB / 2.0 }
     }
@@ -66,7 +67,8 @@ impl Subject {
         if matches!(self, Self::Cpu | Self::Wall) { 0.0075 } else { 0.03 }
     }
 
-    /// The smallest stored amount per second that a regression must add, in all processes together.
+    /// Returns the smallest additional cost that is reported as a regression, for all processes together. It is in nanoseconds or bytes per
+    /// second.
     pub(crate) fn rate_min(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }

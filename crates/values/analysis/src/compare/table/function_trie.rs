@@ -1,4 +1,4 @@
-//! Turns values on the common paths of a comparison into the own and the total value of each function.
+//! Adds up the self values of call paths per function, both without and with the function's callees.
 
 use flamelake_model::top_k::{CallTrie, FunctionFold};
 use flamelake_model::tree::Tree;
@@ -9,18 +9,18 @@ use crate::judge::replaced::Replacements;
 
 const NO_FUNCTION: u32 = u32::MAX;
 
-/// The number of the function for each stored name, and whether both sides have the function.
+/// Maps each stored function name to the function's number, and to whether it occurs in both the baseline and the candidate.
 pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 
-/// A call trie over the shared paths of a comparison, without the calls that are not tested. The cost of a replaced or
-/// unknown function is attributed to its caller.
+/// A call trie with which the values of call paths are added up per function. Functions that are not tested get no nodes. The cost of a
+/// renamed, replaced or unknown function is attributed to its caller.
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
     trie: CallTrie,
-    /// For each shared path, the nearest trie node at or above it, and the function to which the path's self cost is
-    /// attributed.
+    /// Two numbers for each call path. The first is the path's trie node, or that of its nearest caller with a node. The second is the
+    /// function that gets the path's self cost.
     owners: Vec<(u32, u32)>,
-    /// Each function that has a node, with its name id in the trie.
+    /// For each function that has a node in the trie: the function's number, and the ID of its name in the trie.
     names: Vec<(u32, u32)>,
     functions: usize,
 }
@@ -34,7 +34,8 @@ impl FunctionTrie {
         replaced: &Replacements,
         wanted: &[bool],
     ) -> Self {
-        // A function that both sides have is judged even below a replaced one, unless a minifier chose its name.
+        // Below a renamed or replaced call, costs normally go to the caller. A function that is in both the baseline and the candidate
+        // keeps its cost there, unless a minifier generated its name.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
         let mut owners = Vec::with_capacity(places.len());
@@ -62,8 +63,8 @@ impl FunctionTrie {
         Self { trie, owners, names, functions: wanted.len() }
     }
 
-    /// Returns the own and the total value of each function, by function number. `values` holds the self values of the
-    /// shared paths.
+    /// Returns each function's self value and its value including callees, indexed by function number. `values` holds the index and the
+    /// self value of each call path.
     pub(super) fn add_up(&self, values: &[(u32, i64)]) -> Vec<[f64; 2]> {
         let mut sums = vec![[0_i64; 2]; self.functions];
         let mut of_nodes = Vec::with_capacity(values.len());
