@@ -184,8 +184,8 @@ pub fn list_kinds(types: &[String]) -> Vec<Kind> {
 
 /// Returns the stored types that a name refers to. They all hold the same measurement, and the list is empty if nothing matches.
 ///
-/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU or wall time. If the name fits
-/// several kinds, the error lists them.
+/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU or wall time. If the name
+/// fits several kinds, the error lists them.
 pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kind>> {
     if is_full_id(name) {
         return Ok(vec![name.to_owned()]);
@@ -257,8 +257,8 @@ pub fn is_same_kind(one: &str, other: &str) -> bool {
     Measurement::of(one) == Measurement::of(other)
 }
 
-/// Whether the profile type `other` measures something similar to the queried type `queried`, as CPU samples do to CPU time. A user may then
-/// expect to see it in the same result.
+/// Whether the profile type `other` measures something similar to the queried type `queried`, as CPU samples do to CPU time. A user may
+/// then expect to see it in the same result.
 pub fn is_same_family(queried: &str, other: &str) -> bool {
     is_same_kind(queried, other) || Known::of(queried).is_some_and(|known| known.has_relative(other))
 }

@@ -1,7 +1,8 @@
 //! Turns profiles into results for users: formatted amounts, rates, comparisons, findings, top functions, callers and
 //! callees.
 //!
-//! The crate does no I/O. Only crates that read or write text for people depend on it, so a change of wording does not recompile the storage.
+//! The crate does no I/O. Only crates that read or write text for people depend on it, so a change of wording does not recompile the
+//! storage.
 
 pub mod amount;
 pub mod compare;

@@ -19,7 +19,8 @@ pub const TIME_EXAMPLES: &str = "now-1h, 2026-11-22T15:00:00Z or Unix seconds";
 /// A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds.
 pub type AheadOfUtc = fn(i64) -> i64;
 
-/// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify one.
+/// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify
+/// one.
 pub fn parse_moment_ms(text: &str, now_ms: i64, time_zone: AheadOfUtc) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
     parse(text.trim(), now, time_zone).map(|ns| saturate(ns.div_euclid(1_000_000)))

@@ -72,8 +72,8 @@ impl Ceiling {
         Self { change: result.difference, high, lasting }
     }
 
-    /// Returns how many times as many profiles a decision would need. The uncertainty must shrink to `max_growth` (the allowed growth) or to the
-    /// measured growth, whichever is larger.
+    /// Returns how many times as many profiles a decision would need. The uncertainty must shrink to `max_growth` (the allowed growth) or
+    /// to the measured growth, whichever is larger.
     fn count_profiles_factor(self, max_growth: f64) -> Option<f64> {
         count_profiles_factor(self.high - self.change, self.lasting, max_growth.max(self.change))
     }
@@ -110,8 +110,8 @@ impl Comparison {
         lead.chain(rows.filter(|it| self.release.iter().all(|release| !release.explained.contains(it.0)))).collect()
     }
 
-    /// Decides whether the candidate is slower than a CI check allows. `max_growth` is the allowed growth, as a fraction of the baseline's total
-    /// cost.
+    /// Decides whether the candidate is slower than a CI check allows. `max_growth` is the allowed growth, as a fraction of the baseline's
+    /// total cost.
     pub fn decide(&self, max_growth: f64) -> GateOutcome<'_> {
         if let Some(failure) = self.find_regression(max_growth) {
             return GateOutcome::Slower(failure);

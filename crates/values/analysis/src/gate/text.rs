@@ -120,8 +120,8 @@ impl GateReport {
 }
 
 impl BenchmarkReport {
-    /// Returns the outcome in a few words, for an allowed growth of `max_growth`. If noise prevents a decision, the text includes the largest
-    /// growth that is still possible.
+    /// Returns the outcome in a few words, for an allowed growth of `max_growth`. If noise prevents a decision, the text includes the
+    /// largest growth that is still possible.
     pub fn describe_outcome(&self, max_growth: f64) -> String {
         match self.comparison.decide(max_growth) {
             GateOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),

@@ -152,7 +152,8 @@ impl<'a> LeadFinder<'a, '_> {
         Some(*suspects.iter().find(is_its_collector).unwrap_or(best))
     }
 
-    /// Finds the application function that is responsible for the growth of `source`, which is often a library function. Failing that, `source` itself is blamed.
+    /// Finds the application function that is responsible for the growth of `source`, which is often a library function. Failing that,
+    /// `source` itself is blamed.
     fn trace(&self, source: SuspectFunction<'a>, suspects: &[SuspectFunction<'a>]) -> LeadFunction<'a> {
         let excess = self.spread_excess(&source);
         let mut distant_caller = None;
