@@ -1,4 +1,5 @@
-//! The state that the tasks and requests of one ingester share: its head, its open log, and its records of older logs.
+//! The state that the tasks and requests of one ingester share. It includes the head (the rows that are still in memory), the current
+//! write-ahead log, and what is known about older logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +32,8 @@ use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
-/// The result cache gets `1 / RESULTS_SHARE` of the head's memory limit. Its call tries need about a fifth of the memory of the symbols
-/// that they are built from.
+/// The cache of query results gets `1 / RESULTS_SHARE` of `ingester.head-bytes-max`. It holds call tries (trees of call paths without
+/// values), which need about a fifth of the memory of the symbols that they are built from.
 const RESULTS_SHARE: u64 = 4;
 
 /// The shared state of one ingester. A separate instance holds the rows of a peer while its log is recovered or queried.
@@ -54,21 +55,25 @@ pub(crate) struct IngesterState {
     pub(crate) log: OpenLog,
     /// The background tasks that flush, delete covered logs, and keep a log open.
     pub(crate) tasks: Tasks,
-    /// Sealed logs of this ingester and of recovered peers. Their rows are in blocks or in the head.
+    /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
+    /// blocks or in this ingester's memory.
     old_logs: Mutex<Vec<Arc<OldEpoch>>>,
-    /// Notified when there may be covered logs to delete.
+    /// Notified when some write-ahead logs may be ready for deletion, because all their rows are in blocks.
     pub(crate) cleanup_requested: Notify,
     /// Held while logs are being deleted.
     pub(crate) cleaning: tokio::sync::Mutex<()>,
-    /// Per log, the highest watermark that this process has read in any tenant's catalog. It never decreases.
+    /// For each write-ahead log, the highest watermark (last segment stored in blocks) that this process has read in any tenant's catalog.
+    /// It never decreases.
     covered: Mutex<BTreeMap<String, u64>>,
-    /// Held during a purge of the log.
+    /// Held while `purge_log` writes all logged rows into blocks and deletes their log segments.
     pub(crate) purging: tokio::sync::Mutex<()>,
     /// The logs in which this process found damage. Their lost rows may be missing from any query result.
     damaged_logs: Mutex<BTreeSet<String>>,
-    /// Whether a push must open a mark in the tenant's catalog before it is written.
+    /// Whether a push must open a mark in the tenant's catalog before it is written. A mark tells queriers that this ingester's log may
+    /// hold rows of the tenant.
     pub(crate) needs_marks: bool,
-    /// The logs for which this head has every row that is not in blocks: logs that this process has written or replayed, and deleted logs.
+    /// The write-ahead logs whose rows are all either in blocks or in this ingester's memory. These are the logs that this process has
+    /// written or replayed, and deleted logs.
     claimed_logs: Mutex<BTreeSet<String>>,
     pub(crate) apply: Arc<HeadApplier>,
     pub(crate) decoded_budget: DecodedBudget,
@@ -127,18 +132,20 @@ impl IngesterState {
 
     /// The key by which a retry of a profile is recognised.
     ///
-    /// The key changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. It uses the
-    /// number of removals that this process has seen, because logs are replayed before the number of the tenant's life is known.
+    /// The key changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. For that, it
+    /// includes the number of removals that this process has seen. The stored number that distinguishes tenants of the same name cannot be
+    /// used, because it is not known yet when logs are replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.count_removals(tenant), service_name, id)
     }
 
-    /// The open log.
+    /// Returns the write-ahead log to which pushes are currently appended.
     pub(crate) fn journal(&self) -> Result<Arc<Journal>, IngesterError> {
         self.log.journal()
     }
 
-    /// Returns the open log if it is more than half full, which is when flushing starts. At `log.bytes-max`, pushes are refused.
+    /// Returns the current write-ahead log if its data that is not yet in blocks exceeds half of `log.bytes-max`. Flushing starts at that
+    /// point. At the full limit, pushes are refused.
     pub(crate) fn half_full_log(&self) -> Option<Arc<Journal>> {
         self.journal().ok().filter(|journal| journal.uncovered_bytes() > self.log_bytes_max / 2)
     }
@@ -163,19 +170,21 @@ impl IngesterState {
         self.old_logs.lock().retain(|epoch| epoch.log_name() != log);
     }
 
-    /// Records that this process is responsible for a log: no other process adds rows to it, and its uncommitted rows are in this head
-    /// before marks are reviewed.
+    /// Records that this process is responsible for a write-ahead log. No other process may add rows to the log. Its rows that are not in
+    /// blocks must be in memory here before the ingester checks which marks it can close. A mark is a catalog entry that tells queriers
+    /// that a log may hold rows of a tenant.
     pub(crate) fn claim_log(&self, log: &str) {
         self.claimed_logs.lock().insert(log.to_owned());
     }
 
-    /// Whether this process may close the marks of a log, because it can verify that the log has no uncommitted rows of a tenant. The marks
-    /// of a damaged log stay open, so that the queries of its tenants keep getting the warning.
+    /// Whether this process may close the marks of a log: the catalog entries which tell queriers that the log may hold rows of a tenant.
+    /// It may if it can verify that all of a tenant's rows in the log are in blocks. The marks of a damaged log stay open, so that the
+    /// queries of its tenants keep getting the warning about the damage.
     pub(crate) fn may_close_marks_of(&self, log: &str) -> bool {
         self.claimed_logs.lock().contains(log) && !self.damaged_logs.lock().contains(log)
     }
 
-    /// Records the watermarks of a tenant's catalog.
+    /// Records the watermarks of a tenant's catalog: for each write-ahead log, the last segment whose rows are stored in blocks.
     pub(crate) fn record_watermarks(&self, watermarks: &BTreeMap<String, u64>) {
         let mut covered = self.covered.lock();
         for (log, through) in watermarks {
@@ -184,7 +193,7 @@ impl IngesterState {
         }
     }
 
-    /// The highest segment of this log that blocks are known to cover.
+    /// Returns the highest segment of this write-ahead log that any tenant's catalog is known to record as stored in blocks, or 0.
     pub(crate) fn known_covered_segment(&self, log: &str) -> u64 {
         self.covered.lock().get(log).copied().unwrap_or_default()
     }
@@ -203,8 +212,8 @@ impl IngesterState {
         self.damaged_logs.lock().iter().map(|log| format!("log {log}: damaged")).collect()
     }
 
-    /// Returns the tenant's head. On first use it loads the tenant's catalog, so that queries planned with an older catalog version can be
-    /// refused.
+    /// Returns the tenant's head (its rows in memory). On first use it loads the tenant's catalog, so that queries planned with an older
+    /// catalog version can be refused.
     pub(crate) async fn open_tenant(&self, tenant: &TenantId) -> Result<Arc<TenantHead>, IngesterError> {
         if let Some(known) = self.head.tenant(tenant) {
             return Ok(known);
@@ -220,16 +229,17 @@ impl IngesterState {
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));
     }
 
-    /// Drops committed rows after `ingester.retain-after-commit`, or immediately if memory is low.
+    /// Frees the in-memory copies of rows that are already in committed blocks. They are kept for `ingester.retain-after-commit`, unless
+    /// memory is low.
     pub(crate) fn drop_retained(&self) {
         let now = self.clock.monotonic();
         let memory = &self.head.memory;
         let retain = if memory.is_near_full() { Duration::ZERO } else { self.config.retain_after_commit };
-        // Keep symbols for two flush intervals, because appending to an empty symbol table costs about twice as much.
+        // Keep unused symbols for two flush intervals. Appending a profile takes about twice as much work if the symbol table is empty.
         let idle = if memory.is_near_full() { Duration::ZERO } else { self.config.flush_interval * 2 };
         for tenant in self.head.tenants() {
-            // Cap the retained rows, so that memory does not grow with the push rate. The querier plans again if a query needs dropped
-            // rows.
+            // Limit the committed rows that stay in memory, so that memory does not grow with the push rate. If a query needs rows that
+            // were dropped, the querier plans it again and reads them from blocks.
             let bytes_max = self.config.flush_bytes.0;
             tenant.drop_retained(memory, now.saturating_sub(retain), bytes_max, now.saturating_sub(idle));
         }

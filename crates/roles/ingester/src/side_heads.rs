@@ -1,12 +1,13 @@
-//! Answers queries for an unreachable ingester by reading its log in the bucket.
+//! Answers queries for an unreachable ingester by reading its write-ahead log in the bucket.
 //!
 //! Every acknowledged push is in a complete object in the bucket. A listing made after the query arrived therefore shows all rows that the
-//! result must contain, whether the log's owner is dead, slow or suspended. The log is not sealed, and no blocks are committed. The rows
-//! are loaded into a separate *side head*, and the next query continues reading where the last one stopped.
+//! result must contain, whether that ingester is dead, slow or suspended. Its log stays open for writes, and no blocks are committed. The
+//! rows are loaded into a *side head*, an in-memory store that is separate from this ingester's own rows. The next query continues reading
+//! where the last one stopped.
 //!
-//! Meanwhile the owner may commit blocks and delete the segments that they cover, so rows above the query's watermarks may be missing from
-//! the log. To detect this, the catalog is read after the log. If its watermarks for this ingester differ from those of the query, the
-//! query is refused and planned again.
+//! Meanwhile the unreachable ingester may write rows into blocks and delete their segments. The query would then miss these rows, because
+//! its plan does not list the new blocks. To detect this, the catalog is read after the log. Its watermarks (the last segment of each log
+//! that is in blocks) for that ingester must equal those of the query. Otherwise the query is refused and planned again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use crate::query;
 use crate::recovery::{is_covered, replay_segment};
 use crate::shared::IngesterState;
 
-/// A side head is dropped when it has not been queried for this duration. A log that was too large is tried again after the same time.
+/// The in-memory copy of an unreachable ingester's rows is dropped when it has not been queried for this duration. A log that was too large
+/// to load is tried again after the same time.
 const IDLE: Duration = Duration::from_secs(60);
 
 /// The in-memory copies of the rows of unreachable ingesters (side heads), by ingester name.
@@ -43,7 +45,7 @@ enum SideHeadState {
 #[derive(Debug)]
 struct SideHead {
     shared: Arc<IngesterState>,
-    /// The number of passes over the log that have started.
+    /// How many times a query has begun to read the new segments of the unreachable ingester's log.
     passes_started: AtomicU64,
     /// How far the log has been read. The lock lets only one query read the log at a time; other queries wait and use its result.
     progress: tokio::sync::Mutex<ReadProgress>,
@@ -54,7 +56,7 @@ struct SideHead {
 struct ReadProgress {
     /// The number of the last pass that reached the end of the log.
     last_complete_pass: u64,
-    /// Per log, the last segment that is in the head.
+    /// For each write-ahead log, the last segment that has been loaded into memory.
     read: BTreeMap<String, u64>,
     /// Logs that already had a successor when they were read to the end. They cannot grow any more.
     finished_logs: BTreeSet<String>,
@@ -63,7 +65,7 @@ struct ReadProgress {
 }
 
 impl SideHeads {
-    /// The memory of all side heads, in bytes.
+    /// Returns the bytes of memory that hold rows of unreachable ingesters.
     fn used_bytes(&self) -> u64 {
         let held = |side: &SideHeadState| match side {
             SideHeadState::Head(side) => side.shared.head.memory.used_bytes(),
@@ -72,7 +74,8 @@ impl SideHeads {
         self.0.lock().values().map(held).sum()
     }
 
-    /// Drops the heads that are no longer queried, because their ingesters are back or their rows are in blocks.
+    /// Drops the in-memory copies of other ingesters' rows that are no longer queried. Those ingesters are reachable again, or their rows
+    /// are in blocks.
     pub(crate) fn drop_idle(&self, now: Duration) {
         self.0.lock().retain(|_, side| {
             let since = match side {
@@ -106,7 +109,8 @@ impl SideHeads {
         }
     }
 
-    /// Answers a query for the ingester `missing`. `open` creates an empty head, whose memory limit applies to all side heads together.
+    /// Answers a query on behalf of the unreachable ingester named `missing`. `open` creates an empty in-memory store for its rows. The
+    /// memory limit of that store applies to the rows of all unreachable ingesters together.
     pub(crate) async fn query(
         &self,
         own: &IngesterState,
@@ -118,20 +122,23 @@ impl SideHeads {
         let to_status = |error: IngesterError| StatusError::from_coded(&error);
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
         if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
-            // Discard the head. The query is planned again and then builds a new one.
+            // Discard the loaded rows. The query is planned again, and then loads them afresh.
             self.0.lock().remove(missing);
             let tenant = request.tenant;
             let version = request.catalog_version;
             return Err(to_status(IngesterError::StaleCatalog { tenant, version }));
         }
-        // Check after reading the log, so that the catalog covers every segment that was deleted before or during the read.
+        // Check the catalog only after reading the log. It then lists the blocks of every segment that was deleted before or during the
+        // read.
         check_watermarks(own, missing, &request).await.map_err(to_status)?;
         own.metrics.answers_for_others_total.inc();
         query::answer(own, &side.shared.head, request).await
     }
 
-    /// Reads the log until the side head has all rows that the log held at the time of the call. Returns `false` if the side head has rows
-    /// of a deleted log. The catalog may have dropped that log's watermark, so those rows would be counted twice.
+    /// Loads into `side` all rows that the write-ahead logs of the ingester `missing` held at the time of the call.
+    ///
+    /// Returns `false` if `side` has rows of a log that has been deleted since. The catalog may no longer record that those rows are in
+    /// blocks, so they would be counted twice.
     async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
         // Read the counter before waiting for the lock, to recognise a pass that begins while this call waits.
         let passes_started = side.passes_started.load(Ordering::Acquire);
@@ -178,7 +185,8 @@ impl SideHeads {
                     replay_segment(&side.shared, &log, &segment).await?;
                     progress.read.insert(log.clone(), segment.seq);
                 }
-                // The segment was deleted because blocks cover it. An uncovered gap is damage, which the recovery of this log reports.
+                // The segment was deleted because its rows are in blocks. Any other missing segment is damage, which the recovery of this
+                // log reports.
                 Err(JournalError::Missing { to: seq, .. } | JournalError::Vanished { seq, .. })
                     if is_covered(&side.shared, &log, seq).await? => {}
                 Err(error) => return Err(error.into()),
@@ -197,11 +205,12 @@ impl SideHeads {
     }
 }
 
-/// Fails unless the query's watermarks for the logs of `missing` are still current.
+/// Fails if the ingester `missing` has stored more of the tenant's rows in blocks since the query was planned. It compares the watermarks
+/// (the last segment of each log that is in blocks) of the query and of the current catalog.
 async fn check_watermarks(own: &IngesterState, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
     let tenant: &TenantId = &request.tenant;
-    // Load the catalog with a listing. If a commit was lost, a normal load would stop before it and miss blocks whose log segments are
-    // already deleted.
+    // List the catalog's objects to load it. A normal load reads one version after the other, and would stop at a lost version. It would
+    // then miss later blocks, whose log segments are already deleted.
     let state = own.catalog.load_with_listing(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {

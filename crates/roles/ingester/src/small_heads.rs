@@ -1,8 +1,9 @@
-//! Postpones the flush of small heads beyond `ingester.flush-interval`, because writing a block costs nine requests however few rows it
-//! has.
+//! Postpones the flush of small heads beyond `ingester.flush-interval`. A head is a tenant's rows in memory. Writing a block costs nine
+//! requests to the bucket, however few rows it has.
 //!
-//! A waiting head prevents the deletion of every later segment of the log. Those segments must be replayed after a restart, and by any
-//! ingester that answers queries for this one. The wait therefore ends when the log is too long, in bytes or in segments.
+//! While a head waits, no segment of the write-ahead log from its first row onwards can be deleted. Those segments must be replayed after a
+//! restart, and by any ingester that answers queries for this one. The wait therefore ends when the log is too long, in bytes or in
+//! segments.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,16 +13,17 @@ use flamelake_journal::Journal;
 use crate::config::IngesterConfig;
 use crate::head::TenantHead;
 
-/// A tenant's head counts as small if its rows take fewer bytes than this.
+/// A tenant's head (its rows in memory) counts as small if it takes fewer bytes than this. The flush of a small head can be postponed.
 const SMALL_BYTES: u64 = 4 << 20;
-/// How long a small head may wait for its flush if `ingester.small-flush-interval` is 0.
+/// How long the flush of a tenant with few rows in memory may be postponed if `ingester.small-flush-interval` is 0.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
-/// Maximum number of log segments whose deletion a waiting head may prevent. At four segments a second, this is about two hours.
+/// Maximum number of log segments that may be kept because a tenant's flush is postponed. At four segments a second, this is about two
+/// hours.
 const SEGMENTS_MAX: u64 = 30_000;
-/// A waiting head may prevent the deletion of at most `1 / LOG_SHARE` of `log.bytes-max`.
+/// Postponed flushes may keep at most `1 / LOG_SHARE` of `log.bytes-max` from being deleted.
 const LOG_SHARE: u64 = 8;
-/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head's memory. That is half of what another ingester can load when it
-/// answers queries for this ingester (`side_heads.rs`).
+/// All rows whose flush is postponed may use `1 / MEMORY_SHARE` of `ingester.head-bytes-max`. That is half of what another ingester can
+/// load when it answers queries for this ingester (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -30,8 +32,8 @@ const DAY_ENDS_AFTER: Duration = Duration::from_secs(5 * 60);
 /// For this time after a tenant's pushes have moved between ingesters, a push may be a retry of one that the other ingester has stored.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// Shortens the wait of small heads, so that they are flushed shortly after midnight UTC. Otherwise their late blocks would make the
-/// compactor merge the previous day twice.
+/// Shortens `interval`, the time for which the flush of a tenant with few rows is postponed, so that it ends shortly after midnight UTC.
+/// Otherwise a late block would make the compactor merge the previous day twice.
 pub(crate) fn limit_to_current_day(interval: Duration, now_ns: i64) -> Duration {
     let now = Duration::from_nanos(now_ns.unsigned_abs()).saturating_sub(DAY_ENDS_AFTER);
     interval.min(Duration::from_secs(now.as_secs() % DAY.as_secs()))
@@ -43,8 +45,11 @@ pub(crate) fn may_hold_duplicates(head: &TenantHead, opened_at: Duration) -> boo
     head.mark.state.lock().moved_at.is_some_and(|at| at + REPEATED_WITHIN >= opened_at)
 }
 
-/// Returns the age at which a small head is flushed. By default, small heads do not wait longer than others in two cases: if the log is on
-/// a local disk, which can be lost with its rows, and if the operator has shortened `ingester.flush-interval` to get blocks early.
+/// Returns the age at which a small head (a tenant with few rows in memory) is flushed. By default, its flush is not postponed in two
+/// cases:
+///
+/// - The log is on a local disk, which can be lost with its rows.
+/// - The operator has shortened `ingester.flush-interval` to get blocks early.
 pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool) -> Duration {
     let is_urgent = has_local_log || config.flush_interval < IngesterConfig::default().flush_interval;
     match config.small_flush_interval {
@@ -54,13 +59,14 @@ pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool)
     }
 }
 
-/// The budget of log length and memory that decides which small heads may keep waiting, during one round of flushes.
+/// Limits the log length and the memory that postponed flushes may use. During one round of flushes, it decides which tenants with few rows
+/// may keep waiting.
 #[derive(Debug)]
 pub(crate) struct DeferralBudget {
     interval: Duration,
     /// The name of the open log.
     log: String,
-    /// A head may wait only if all its rows are in this segment of the open log or in later ones.
+    /// A tenant's flush may be postponed only if all its unflushed rows are in this segment of the current log or in later ones.
     first_seq: u64,
     free_bytes: u64,
 }
@@ -73,7 +79,8 @@ impl DeferralBudget {
         Self { interval, log, first_seq, free_bytes: head_bytes_max / MEMORY_SHARE }
     }
 
-    /// Returns whether a head may wait, and if so, deducts its rows from the budget.
+    /// Returns whether the flush of `head`, a tenant's rows in memory, may be postponed. If so, it deducts `rows_bytes` from the memory
+    /// budget.
     pub(crate) fn admit(&mut self, head: &TenantHead, rows_bytes: u64, age: Duration) -> bool {
         let may_wait = age < self.interval
             && rows_bytes < SMALL_BYTES.min(self.free_bytes)

@@ -1,4 +1,4 @@
-//! Limits how many queries run and how many wait. Further queries are rejected and can be retried later (guarantee P5).
+//! Limits how many queries run and how many wait. Further queries are rejected and can be retried later (promise P5 in ARCHITECTURE.md).
 //!
 //! Tenants take turns, and one tenant can fill at most half of the queue.
 

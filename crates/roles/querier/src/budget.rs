@@ -1,4 +1,4 @@
-//! Charges truncation and rendering to the memory budget of queries before they allocate. The factors are estimates.
+//! Reserves memory in the budget of queries before a result is truncated and rendered. The sizes in this module are estimates.
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::PROFILE_READ_FACTOR;
@@ -8,8 +8,8 @@ use flamelake_runtime::query_memory::{Charge, within_budget};
 
 use crate::merge::run_blocking;
 
-/// The bytes that truncation needs per tree node: the node's total, a copy of the total to find the threshold, and its index among the
-/// drawn nodes.
+/// The bytes per node that are needed to truncate a call tree. They hold the node's total value, a copy of it for finding the smallest
+/// total to keep, and the node's index in the output.
 const CUT_NODE_BYTES: usize = 20;
 /// The bytes per drawn node of a flame graph: its view, its bar, its name, and their JSON.
 const DRAWN_NODE_BYTES: usize = 320;
@@ -42,9 +42,9 @@ impl std::ops::Deref for ChargedTree {
 }
 
 impl ChargedTree {
-    /// Charges the memory needed to truncate and draw `tree`.
+    /// Reserves the memory needed to truncate and draw `tree`.
     ///
-    /// `copies` is the number of times that drawing holds the nodes in memory. It is 2 for a diff, which builds the union of its sides.
+    /// `copies` is the number of times that drawing holds the nodes in memory. It is 2 for a diff, which builds the union of its two trees.
     pub(crate) async fn new(tree: Tree, max_nodes: Option<usize>, copies: usize) -> Result<Self, StatusError> {
         let charge = Charge::reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
         let (drawn, tree, charge) = match tree.len() {
@@ -66,7 +66,7 @@ pub(crate) fn try_charge_drawing(charge: &mut Charge, nodes: usize) -> bool {
     charge.try_add(nodes * DRAWN_NODE_BYTES)
 }
 
-/// Charges the memory needed to decode a profile, truncate it and encode it again.
+/// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
 pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> Charge {
     Charge::reserve(encoded.len() * (1 + PROFILE_READ_FACTOR)).await
 }

@@ -87,12 +87,14 @@ pub(crate) struct CheckedSeries {
     pub(crate) average: bool,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
-    /// The milliseconds to add to the time of each point. See [`HourlySums::align`].
+    /// The milliseconds to add to the time of each point. It is 1 if the range has hourly sums, because the points are then read 1 ms
+    /// early, and otherwise 0. See [`HourlySums::align`].
     pub(crate) shift_ms: i64,
 }
 
 impl Checker<'_> {
-    /// Validates a label query. It checks the range, then calls `before_matchers`, then parses the matchers.
+    /// Validates a query for label names, label values or series. `before_matchers` is an extra check, which runs after the range is
+    /// checked and before the matchers are parsed.
     pub(crate) fn labels(
         &self,
         start: i64,
@@ -162,14 +164,14 @@ impl Checker<'_> {
         Ok(Some(CheckedSeries { query, average: input.average, limit, shift_ms }))
     }
 
-    /// Validates the profile types of both sides of a diff. This check comes before all others.
+    /// Validates the profile types of the two flame graphs that a diff compares. This check comes before all others.
     pub(crate) fn diff_types(left: &StacktracesInput, right: &StacktracesInput) -> Result<(), StatusError> {
         parse_type(&left.profile_type)?;
         parse_type(&right.profile_type)?;
         Ok(())
     }
 
-    /// Returns the node limit of a diff, which applies to both sides and to the result.
+    /// Returns the maximum number of nodes in a diff. It applies to each of the two compared trees and to the result.
     pub(crate) fn diff_nodes(
         &self,
         left: &StacktracesInput,
@@ -222,7 +224,7 @@ fn unique(names: &[String]) -> Result<Vec<String>, StatusError> {
             unique.push(name.clone());
         }
         if unique.len() > GROUP_BY_MAX {
-            return Err(StatusError::invalid_argument(format!("group_by names more than {GROUP_BY_MAX} labels")));
+            return Err(StatusError::invalid_argument(format!("group_by exceeds the limit of {GROUP_BY_MAX} labels: group by fewer labels")));
         }
     }
     Ok(unique)

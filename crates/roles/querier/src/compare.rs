@@ -1,13 +1,14 @@
-//! Reads the data for a comparison of a baseline with a candidate. The statistics are in `flamelake_analysis::compare`. Each side is read
-//! in up to five stages:
+//! Reads the data for a comparison of a baseline with a candidate. The statistics are in `flamelake_analysis::compare`. Each of the two is
+//! read in up to five stages:
 //!
-//! 1. A coverage query gives the side's rate or average, its processes, and the weight of each profile.
-//! 2. The side's complete call tree gives the exact cost of every function.
-//! 3. One tree per slice of time shows how the mix of work varies, and how noisy the costs are.
+//! 1. A query for the times and totals of its profiles gives its rate or average, its processes, and the weight of each profile.
+//! 2. Its complete call tree gives the exact cost of every function.
+//! 3. One tree per slice of time shows how the workload varies, and how noisy the costs are.
 //! 4. One tree for each of a few processes shows how much the processes differ.
-//! 5. The candidate's own code determines which function the summary names. A last query finds the source line in that function.
+//! 5. For the candidate, a query separates the user's own code from libraries, which determines the function that the summary names.
 //!
-//! No query is split by both time and process, so the size of the answers does not grow with the number of pods.
+//! A last query finds the source line in that function. No query is split by both time and process, so the size of the answers does not
+//! grow with the number of pods.
 
 mod side;
 mod slices;
@@ -29,13 +30,13 @@ use crate::service::Caller;
 
 /// The estimated memory, in bytes, of one row of the result, including its JSON.
 const ROW_BYTES: usize = 1024;
-/// A label value names a side by itself only if it has at least this many characters. A shorter value is shown with its label, as in
-/// `version=2`.
+/// The baseline and the candidate are named after their label values. A value with fewer characters than this is shown with its label, as
+/// in `version=2`.
 const NAME_CHARS_MIN: usize = 3;
 
 impl Querier {
-    /// Compares a baseline with a candidate, each given as one input per time range. The ranges of a side must not overlap. The profile
-    /// type can be a short name such as `cpu`.
+    /// Compares a baseline with a candidate, each given as one input per time range. The baseline's ranges must not overlap each other, nor
+    /// may the candidate's. The profile type can be a short name such as `cpu`.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
@@ -46,7 +47,8 @@ impl Querier {
         in_budget(|| Box::pin(self.read_and_compare(caller, [before, after], options))).await
     }
 
-    /// Changes the ranges so that no hourly sum counts twice, although each range is widened to whole hours.
+    /// Adjusts the time ranges of the baseline and the candidate where old profiles are stored as one sum per hour. Queries widen each
+    /// range to whole hours there, so two ranges could otherwise count the same hour.
     async fn fit_to_sums(
         &self,
         caller: &Caller,
@@ -104,14 +106,15 @@ impl Querier {
                 .read_processes(table, Row::Process(side), sides[side].sample_processes(&sides[1 - side]))
                 .await?;
         }
-        // This query only refines the verdict. If it fails, for example for lack of memory, own code is recognised by function names alone.
+        // This query only helps to tell the user's own code from libraries. If it fails, for example for lack of memory, function names
+        // alone are used for that.
         if cost.is_some()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
             table.set_own_code(own_code);
         }
-        // For a release, the earlier history of the baseline shows how much growth a change in load can explain. It is not needed if the
-        // caller states that both sides had the same load.
+        // When two versions are compared, the baseline's earlier profiles show how much its cost varies with load alone. They are not
+        // needed if the caller states that both versions had the same load.
         let is_release =
             cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
@@ -132,7 +135,7 @@ impl Querier {
             }
         }
         let mut found = run_blocking(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
-        // The source line is only an extra detail of the verdict, so a failure to read it is ignored.
+        // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some((function, explanation)) = found.find_lead_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.write_line_filter())).await
         {
@@ -157,7 +160,8 @@ impl Querier {
     }
 }
 
-/// Reads both sides concurrently. If the query was restarted for lack of memory, it reads them one after the other instead.
+/// Reads the baseline and the candidate concurrently. If the query was restarted for lack of memory, it reads them one after the other
+/// instead.
 async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
     if QueryMemory::current().is_frugal() {
@@ -167,8 +171,8 @@ async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) 
     }
 }
 
-/// Returns the unit that both sides share, or fails if they differ. A side without profiles is ignored, because its profile type is only a
-/// guess.
+/// Returns the unit that the baseline and the candidate share, or fails if their units differ. If one of them has no profiles, it is
+/// ignored, because its profile type is only a guess.
 fn common_unit(before: &SideReader<'_>, after: &SideReader<'_>) -> Result<String, StatusError> {
     let describe = |side: &SideReader<'_>| {
         let reading = side.reading.as_ref()?;
@@ -188,7 +192,7 @@ fn differences<'a>(own: &'a Selector, other: &'a Selector) -> impl Iterator<Item
     own.matchers().iter().filter(|matcher| !other.matchers().contains(matcher))
 }
 
-/// Names a side by the label values in which it differs from the other.
+/// Builds a display name for the baseline or the candidate, from the matchers that its selector `own` has and `other` lacks.
 fn name(own: &Selector, other: &Selector) -> String {
     let describe = |matcher: &Matcher| match matcher.op() {
         MatchOp::Equal if matcher.value().chars().count() >= NAME_CHARS_MIN => matcher.value().to_owned(),
@@ -197,7 +201,7 @@ fn name(own: &Selector, other: &Selector) -> String {
     differences(own, other).map(describe).collect::<Vec<_>>().join(" ")
 }
 
-/// Joins the notes of both sides. A note that only one side has gets the prefix "Baseline" or "Candidate".
+/// Joins the notes of the baseline and the candidate. A note that only one of them has gets the prefix "Baseline" or "Candidate".
 fn notes_of_sides(before: &[Note], after: &[Note]) -> Vec<Note> {
     let of_side = |side: &str, note: &Note| Note::new(&note.kind, format!("{side}: {}", note.text));
     let first = before.iter().map(|note| if after.contains(note) { note.clone() } else { of_side("Baseline", note) });

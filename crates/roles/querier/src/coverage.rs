@@ -1,5 +1,5 @@
-//! Fetches the pushes of a selection's processes, from which `analysis` computes rates and averages
-//! (docs/design/queries.md#rates-and-averages).
+//! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
+//! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
 use flamelake_analysis::reading::{ReadingScope, Readings, Steps};
 use flamelake_model::coverage::{Coverage, CoverageQuery};
@@ -15,7 +15,7 @@ use crate::service::Caller;
 /// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
 /// samples of one push. Two or three rounds usually find all of them.
 const ROUNDS_MAX: usize = 8;
-/// If an answer has too many points, the query is repeated with a step that is longer by this factor.
+/// If an answer has too many points, the query is repeated with the time between points multiplied by this factor.
 const COARSER: i64 = 8;
 
 /// The parameters of a coverage query, which reads when each process pushed profiles, and their durations and totals.
@@ -27,12 +27,14 @@ pub(crate) struct CoverageInput {
     pub(crate) group_by: Vec<String>,
     /// The step of the series. With `None`, it is chosen from the length of the range.
     pub(crate) step_ms: Option<i64>,
-    /// If true, the caller does not need each process, so similar processes may be returned as one pool.
+    /// If true, the caller does not need each process separately. Similar processes of a service may then be returned as one sum, called a
+    /// pool.
     pub(crate) may_pool: bool,
 }
 
 impl CoverageInput {
-    /// Builds the input for one selection, without groups or pools, so that the answer lists each process separately.
+    /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
+    /// added up.
     pub(crate) fn per_process(selection: Selection, step_ms: Option<i64>) -> Self {
         Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
     }
@@ -43,7 +45,7 @@ impl Querier {
     pub(crate) async fn read_coverage(&self, caller: &Caller, input: &CoverageInput) -> Result<Readings, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
-            first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type"))?;
+            first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
         let mut steps = Steps::new(range, input.step_ms);
         let step_ms = self.cached_hourly_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
         if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
@@ -55,7 +57,8 @@ impl Querier {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
-                // The answer was too large. First lower its resolution to that of the chart, which keeps the number of points.
+                // The answer was too large. First retry with one time bucket per point of the chart instead of finer ones. The chart keeps
+                // all its points.
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
                 Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
@@ -69,8 +72,10 @@ impl Querier {
         run_blocking(move || Readings::new(parts, scope)).await
     }
 
-    /// Queries the pushes of each profile type. If an answer reports new sample labels, they are added to `sample_labels` and all queries
-    /// are repeated, because these labels change which series count as one process.
+    /// Queries the times and totals of the pushes of each profile type.
+    ///
+    /// An answer can report new sample labels, which are labels that differ between the samples of one push. They change which series count
+    /// as one process. So they are added to `sample_labels`, and all queries are repeated.
     pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
@@ -85,7 +90,8 @@ impl Querier {
                 let query = CoverageQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // `Readings::new` expects this label last. Its value says which share of the profiles a sampling rule has kept.
+                    // `Readings::new` expects the label `SAMPLED_BY` last. Its value says which share of the profiles a sampling rule has
+                    // kept.
                     group_by: [&input.group_by[..], &[label_name::SAMPLED_BY.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
@@ -100,6 +106,6 @@ impl Querier {
             }
             sample_labels.merge(new_labels);
         }
-        Err(StatusError::invalid_argument("the selector depends on too many sample labels: use fewer matchers"))
+        Err(StatusError::invalid_argument("the selector depends on too many labels that differ between the samples of one profile: use fewer matchers"))
     }
 }

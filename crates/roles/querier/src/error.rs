@@ -24,7 +24,7 @@ pub enum QuerierError {
         /// The value of `querier.timeout`.
         timeout: Duration,
     },
-    /// The tenant's blocks or the ring changed during every attempt of the query.
+    /// The tenant's blocks or the set of ingesters changed during every attempt of the query.
     #[error(
         "the blocks or ingesters of tenant {tenant} changed {attempts} times while the query was running: try again (last cause: {last})"
     )]

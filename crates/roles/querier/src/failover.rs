@@ -19,18 +19,19 @@ use tracing::debug;
 /// The first pause before retrying an unreachable ingester. It doubles with each retry, up to `PAUSE_MAX`.
 const PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// The interval between reachability checks while an answer is outstanding. A query that is merely slow must not make a stand-in read the
-/// log.
+/// The interval at which an ingester that has not answered yet is checked for reachability. Another ingester reads its log only if a check
+/// fails, and not because the query is merely slow.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
 /// How long a query waits for an ingester if `querier.timeout` is 0.
 const FAILOVER_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-/// Queries an ingester with retries and stand-ins, until a deadline passes or the ingester leaves the ring.
+/// Queries an ingester until a deadline passes or the ingester leaves the cluster. It retries, and lets other ingesters answer from the
+/// unreachable ingester's log.
 #[derive(Clone)]
 pub(crate) struct FailoverDeadline {
-    /// The source of the current ingesters and their stand-ins.
+    /// Lists the current ingesters and, for each, the other ingesters that can answer from its log.
     pub(crate) ring: Arc<dyn QueryTargets>,
-    /// The epoch of the ring with which the query was planned.
+    /// The version of the cluster's member list with which the query was planned.
     pub(crate) epoch: u64,
     pub(crate) clock: SharedClock,
     /// The deadline on the monotonic clock. Zero means that the query does not wait, as with partial results.
@@ -49,8 +50,8 @@ pub(crate) fn failover_timeout(timeout: Duration) -> Duration {
 }
 
 impl FailoverDeadline {
-    /// Returns the answer of the ingester or of a stand-in. Fails with `unavailable` at the deadline, or as soon as the ingester leaves the
-    /// ring.
+    /// Returns the answer of the ingester, or of another ingester that has read its log. Fails with `unavailable` at the deadline, or as
+    /// soon as the ingester leaves the cluster.
     pub(crate) async fn query(
         &self,
         member: &Member<dyn IngesterQueryApi>,
@@ -60,7 +61,8 @@ impl FailoverDeadline {
             biased;
             answer = self.retry_until_deadline(member, request) => answer,
             () = self.until_removed(&member.name) => {
-                // With partial results, `unavailable` would omit the ingester's rows, which are now in blocks. Force a new plan instead.
+                // The rows of the ingester are now in blocks, so the query must be planned again. If partial results are allowed,
+                // `unavailable` would only leave these rows out, so use another code.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
                 Err(StatusError::new(code, format!("ingester {} left the ring while the query was running", member.name)))
             }
@@ -92,7 +94,8 @@ impl FailoverDeadline {
         }
     }
 
-    /// Queries the ingester, and also its stand-ins once it is unreachable or silent. Returns only one of the answers.
+    /// Queries the ingester. Once it is unreachable or does not respond, other ingesters are also asked to answer from its log. Returns
+    /// only one of the answers.
     async fn query_or_fail_over(
         &self,
         member: &Member<dyn IngesterQueryApi>,
@@ -138,7 +141,7 @@ impl FailoverDeadline {
         }
     }
 
-    /// Returns the result of the first stand-in that can answer for the ingester, or `None` if there is no such stand-in.
+    /// Asks other ingesters in turn to answer from the log of `member`. Returns the result of the first that can, or `None` if none can.
     async fn query_stand_ins(
         &self,
         member: &Member<dyn IngesterQueryApi>,
@@ -146,7 +149,7 @@ impl FailoverDeadline {
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
             match stand_in.api.query_for(&member.name, request.clone()).await {
-                // The stand-in is unreachable too, is too old to have this method, or has no memory for the log.
+                // The other ingester is unreachable too, runs a release without this method, or has no memory to load the log.
                 Err(error) if cannot_stand_in(error.code) => {
                     debug!(member = member.name, stand_in = stand_in.name, %error, "a stand-in could not answer from the log of an unreachable ingester");
                 }

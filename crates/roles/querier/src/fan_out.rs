@@ -32,7 +32,8 @@ const TENANTS_CONCURRENT_MAX: usize = 8;
 /// Why a query is planned again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplanCause {
-    /// An ingester no longer holds rows above the plan's watermarks. A newer catalog version lists the block that does.
+    /// An ingester has flushed and dropped rows that the plan expected in its memory. A newer catalog version lists the block that holds
+    /// them.
     RowsFlushed,
     /// A file of a planned block is missing. The block was merged or deleted, or it is damaged.
     BlockMissing,
@@ -115,7 +116,7 @@ impl FanOut {
         samples_max: u64,
     ) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
-        // The catalog version at which a file of a block was last found missing.
+        // The catalog version of the last attempt that failed because a block's file was missing.
         let mut missed = None;
         let until = self.clock.monotonic() + self.failover_timeout;
         loop {
@@ -127,7 +128,8 @@ impl FanOut {
             let until = if self.partial { Duration::ZERO } else { until };
             let failover = Some(FailoverDeadline { ring, epoch, clock, until });
             let ingesters = AllIngesters { members, marking, partial: self.partial, failover };
-            // If a file was missing at this same version, and the version is still the newest, the block is damaged rather than moved.
+            // If a block's file was missing and the catalog has not changed since, the block was not merged or deleted. Treat it as
+            // damaged.
             let plan = |state: &CatalogState| {
                 let plan = Plan::new(tenant, state, query, missed == Some(state.version));
                 plan.complete(&*self.catalog, samples_max).boxed()
@@ -135,7 +137,8 @@ impl FanOut {
             let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
-                    // The answer reports a newer ring, so an ingester may have joined that was not queried. Update the ring and plan again.
+                    // The answer reports a newer version of the member list, so an ingester may have joined that was not queried. Update
+                    // the list and plan again.
                     self.ingesters.catch_up(answer.stats.ring_epoch).await?;
                     (
                         ReplanCause::RingChanged,
@@ -176,10 +179,10 @@ impl FanOut {
         }
     }
 
-    /// Runs the query at the newest catalog state, and returns that state with the result.
+    /// Runs the query on the newest version of the tenant's catalog, and returns that version with the result.
     ///
-    /// The cached state is usually the newest, so the query starts on it while the catalog is being loaded. This hides the latency of the
-    /// bucket. If there is a newer state, the early result is discarded and the query runs again.
+    /// The cached version is usually the newest, so the query starts on it while the catalog is being loaded. This hides the latency of the
+    /// bucket. If there is a newer version, the early result is discarded and the query runs again.
     async fn query_newest_version<'a>(
         &self,
         tenant: &TenantId,
@@ -209,7 +212,7 @@ impl FanOut {
         Ok((newest, answer))
     }
 
-    /// Queries ingesters and store-gateways concurrently. The first error cancels the other side.
+    /// Queries ingesters and store-gateways concurrently. The first error cancels the remaining calls.
     async fn run_plan(
         &self,
         ingesters: &AllIngesters,

@@ -48,7 +48,7 @@ struct Request {
 struct Group {
     member: Member<dyn StoreGatewayApi>,
     blocks: Vec<String>,
-    /// The estimated work, in rows, that [`Traffic`] has already recorded for these blocks.
+    /// The estimated number of rows to read from these blocks. [`Traffic`] has already added it to the load of the store-gateway.
     expected_work: u64,
     /// The number of store-gateways that are queried concurrently, including this one.
     calls: usize,
@@ -60,7 +60,7 @@ struct Attempts {
     names: Vec<String>,
     /// Why the most recently tried store-gateway did not provide the answer.
     why: Option<String>,
-    /// Whether a store-gateway that was already tried is merely slow, and is still working on the blocks.
+    /// Whether this call duplicates one to a slow store-gateway, which is still reading the same blocks.
     is_repeating: bool,
 }
 
@@ -79,7 +79,7 @@ struct Answers {
     unanswered: Vec<String>,
 }
 
-/// Why the next store-gateway is queried before the first one has answered.
+/// Why a query is also sent to the next store-gateway while the first one has not answered yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Delay {
     /// The store-gateway does not even answer a ping.
@@ -89,11 +89,11 @@ enum Delay {
 }
 
 impl ShardedGateways {
-    /// Routes over the store-gateways of a ring. If `partial` is true, unreachable blocks are reported in the answer instead of failing the
-    /// query.
-    pub fn new(members: Arc<dyn StoreGateways>, partial: bool, clock: SharedClock) -> Self {
+    /// Creates a client that distributes queries over the store-gateways in `members`. If `allows_partial_results` is true, unreachable
+    /// blocks are reported in the answer instead of failing the query.
+    pub fn new(members: Arc<dyn StoreGateways>, allows_partial_results: bool, clock: SharedClock) -> Self {
         let traffic = Mutex::new(Traffic::new(clock.monotonic()));
-        Self { members, partial, clock, traffic }
+        Self { members, partial: allows_partial_results, clock, traffic }
     }
 
     /// Returns the store-gateways that are left to try for a block, in the order of the ring.

@@ -40,7 +40,7 @@ pub(crate) fn render(groups: &[HeatmapDots], checked: &CheckedHeatmap) -> Result
 
 fn too_many_slots() -> StatusError {
     StatusError::resource_exhausted(format!(
-        "the heatmap has more than {SLOTS_MAX} slots: use a larger step, a limit, a shorter range or fewer group-by labels"
+        "the heatmap has more than {SLOTS_MAX} slots (time columns of all series), which is the limit: use a larger step, a limit on series, a shorter range or fewer group-by labels"
     ))
 }
 
@@ -76,7 +76,7 @@ impl Rows {
     }
 }
 
-/// One column of cells.
+/// One column of the heatmap: the cells of one time interval.
 #[derive(Default)]
 struct Slot<'a> {
     counts: [i32; ROWS],

@@ -47,12 +47,12 @@ impl HourlySums {
         self.0.iter().map(Arc::as_ref).filter(move |block| overlaps(block_hours(block)))
     }
 
-    /// Whether any part of an inclusive range is stored as sums.
+    /// Whether any part of the inclusive time range is stored as hourly sums instead of single profiles.
     pub(crate) fn overlap(&self, start: i64, end: i64) -> bool {
         self.during(start, end).next().is_some()
     }
 
-    /// Moves each end of a range that is within a summed hour to the edge of that hour.
+    /// Widens a time range to whole hours at each end that falls into an hour which is stored as one sum.
     pub(crate) fn widen(&self, start: i64, end: i64) -> (i64, i64) {
         let start = if self.overlap(start, start) { hour_of(start) } else { start };
         // A range that ends exactly on the hour is not meant to include the hour that begins there.
@@ -60,14 +60,16 @@ impl HourlySums {
         (start, if self.overlap(last, end) { hour_of(last) + HOUR_MS - 1 } else { end })
     }
 
-    /// Rounds a step up to whole hours if the range has sums.
+    /// Rounds the time between the points of a series up to whole hours, if any part of the range is stored as hourly sums.
     pub(crate) fn step_ms(&self, start: i64, end: i64, step_ms: i64) -> i64 {
         if self.overlap(start, end) { hour_of(step_ms.saturating_add(HOUR_MS - 1)) } else { step_ms }
     }
 
-    /// Aligns the range and step of a time series to whole hours if the range has hourly sums. A point includes the end of its step, but
-    /// the next hour's sum can be stamped with exactly that time. So the points are read 1 ms early. Returns the milliseconds that the
-    /// caller must add to their times.
+    /// Aligns the range and step of a time series to whole hours if the range has hourly sums. Returns the milliseconds that the caller
+    /// must add to the time of each point.
+    ///
+    /// The point at 11:00 normally covers `(10:00, 11:00]`, but the sum of the next hour can have the timestamp 11:00. So the points are
+    /// read 1 ms early, and the result is then 1.
     pub(crate) fn align(&self, range: &mut TimeRange, step_ms: &mut i64) -> i64 {
         let start = range.start().0;
         let end = range.end().0;
@@ -86,8 +88,9 @@ impl HourlySums {
         }
     }
 
-    /// Removes a summed hour from both sides of a comparison if each covers only a part of it, because its sum would be compared with
-    /// itself. Fails if nothing is left of a side. Each side is the start and the end of a range.
+    /// Shortens the two time ranges of a comparison, each given as start and end, so that they do not share an hourly sum. If one ends and
+    /// the other begins within an hour that is stored as one sum, both lose that hour. Otherwise the sum would be compared with itself.
+    /// Fails if nothing is left of a range.
     pub(crate) fn separate(&self, mut sides: [(&mut i64, &mut i64); 2]) -> Result<(), StatusError> {
         sides.sort();
         let [(first_start, first_end), (second_start, second_end)] = sides;
@@ -97,7 +100,7 @@ impl HourlySums {
         let is_left = first.0 < second.0 && first.1 < second.1;
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {
             return Err(StatusError::invalid_argument(format!(
-                "the ranges cannot be told apart, because the hour from {} is stored as one sum: compare different whole hours",
+                "the two time ranges cannot be told apart, because both include the hour from {}, which is stored as one sum of all its profiles: compare different whole hours",
                 format_time(second.0)
             )));
         }
@@ -110,7 +113,7 @@ impl HourlySums {
 
     /// Returns a notice for the user on how hourly sums affect a query of the given range, or `None` if the range has no such sums.
     pub(crate) fn describe(&self, start: i64, end: i64, selector: &Selector, group_by: &[String]) -> Option<String> {
-        // As in `widen`, the hour that begins at the end does not count.
+        // As in `widen`, a range that ends exactly on the hour does not include the hour that begins there.
         let blocks = Vec::from_iter(self.during(start, end.saturating_sub(1).max(start)));
         let border = self.0.iter().map(|block| block_hours(block).1 + 1).max().filter(|_| !blocks.is_empty())?;
         let mut text = format!("Before {}, profiles are stored as sums of whole hours", format_time(border));

@@ -163,7 +163,7 @@ fn parse_range([from, until]: [(&str, &str); 2], length_ms: i64, now: TimestampM
     Ok((parse(from, TimestampMs(until.0.saturating_sub(length_ms)))?, until))
 }
 
-/// Builds the input for a flame graph, or for one side of a diff.
+/// Builds the input for a flame graph, or for one of the two flame graphs that a diff compares.
 fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs), params: &Params) -> StacktracesInput {
     StacktracesInput {
         profile_type: query.profile_type.to_string(),

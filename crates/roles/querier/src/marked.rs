@@ -1,5 +1,5 @@
-//! Chooses the ingesters that may hold rows of a tenant, and the watermarks that each of them needs
-//! (docs/design/tenants.md#which-ingesters-a-query-asks).
+//! Chooses the ingesters that may hold rows of a tenant (docs/design/tenants.md#which-ingesters-a-query-asks). It also selects the
+//! watermarks to send to each: the last segments of its logs whose rows the query reads from blocks.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use flamelake_catalog::CatalogState;
 /// tenant that are not in blocks yet, so queries can skip the ingesters without one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MarkedIngesters {
-    /// Any ingester may hold rows.
+    /// The catalog does not say which ingesters hold rows of the tenant, so all must be queried.
     Unknown,
     /// The names of the ingesters that have an open mark.
     Known(BTreeSet<String>),
@@ -30,8 +30,8 @@ impl MarkedIngesters {
         marking: &'a BTreeSet<String>,
     ) -> impl Fn(&str) -> bool + use<'a> {
         let marked = match self {
-            // A marked name that is not among the members may have just joined. All members are then queried, so that their answers reveal
-            // the newer version of the ring.
+            // If the catalog names an ingester that is not among `members`, that ingester may have just joined. Query all members then, so
+            // that their answers reveal the newer member list.
             Self::Known(marked) if marked.iter().all(|name| members.contains(name.as_str())) => Some(marked),
             Self::Known(_) | Self::Unknown => None,
         };
@@ -39,7 +39,8 @@ impl MarkedIngesters {
     }
 }
 
-/// Returns a copy of the request that has only the watermarks of the named ingester's logs.
+/// Returns a copy of the request for the named ingester. Of the watermarks (the last segment of each log that is in blocks), it keeps only
+/// those of that ingester's logs.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
     let IngesterQuery { tenant, catalog_version, watermarks, query } = request;
     let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));

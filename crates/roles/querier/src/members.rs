@@ -41,12 +41,12 @@ impl AllIngesters {
             return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
-        // The ingesters share one size limit for sending whole trees, so each gets an equal part of it.
+        // The query limits the total size of the complete call trees that may be sent. Give each ingester an equal part of that limit.
         shared.query.limit_whole_trees(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
-            // Each ingester needs only the watermarks of its own logs. A single ingester gets all of them, because in a server without a
-            // ring its name may differ from that of its log.
+            // Each ingester needs the watermarks (the last segments that are in blocks) of its own logs only. If there is just one
+            // ingester, send all watermarks. On a single server, its name may differ from the name in its logs.
             let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
             let request = own.as_ref().unwrap_or(request);
             let answer = match &self.failover {

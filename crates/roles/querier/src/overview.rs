@@ -31,14 +31,15 @@ const ROWS: usize = 6;
 /// A function is listed only if it has at least this share of the total of its kind of measurement.
 const SHARE_MIN: f64 = 0.001;
 
-/// A callback that takes a list of tenants and a service name, and returns the open findings and the newest releases of that service.
+/// A callback that takes a list of tenants and a service name. It returns the unresolved findings of that service, such as regressions and
+/// leaks, and its newest releases.
 pub type FindingSource = Arc<
     dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<(Vec<Finding>, Vec<Release>), StatusError>>
         + Send
         + Sync,
 >;
 
-/// What one kind of measurement contributes to an overview.
+/// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
 struct Section {
     overview: KindOverview,
     change: Option<Lead>,
@@ -89,8 +90,8 @@ impl Querier {
         };
         let mut leads = Vec::<Lead>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
-            // A function that runs more often usually uses more CPU and more memory. Report that only once, and not at all if a finding
-            // already describes it.
+            // A function that runs more often usually uses more CPU and more memory. Report its increase only once, and not at all if a
+            // stored finding already reports it as a regression.
             let is_reported = |lead: &Lead| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
@@ -176,8 +177,8 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     Ok(Section { overview, change, endpoints, pods, notes, measured })
 }
 
-/// Returns the usual level of a series, and the profiles from which that level was computed. These are the profiles of the same range one
-/// day earlier, or else those of the first third of the range.
+/// Returns the typical value of a series, against which deviations are judged, and the profiles from which that value was computed. These
+/// are the profiles of the same range one day earlier, or else those of the first third of the range.
 async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],

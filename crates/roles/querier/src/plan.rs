@@ -1,5 +1,5 @@
-//! Plans a query at one version of a tenant's catalog. The plan has the blocks that may hold matching rows, and the watermarks that
-//! separate the rows in blocks from the rows in ingesters' heads.
+//! Plans a query at one version of a tenant's catalog. The plan lists the blocks that may hold matching rows. It also has the watermarks,
+//! which are the last segment of each write-ahead log that is in blocks. Ingesters answer only for the rows after them.
 
 mod summarised;
 
@@ -22,7 +22,7 @@ pub(crate) trait Catalog: Send + Sync {
     /// Returns the tenant's newest state, as confirmed after this call began. A tenant without any data has the empty state.
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError>;
 
-    /// Like [`load`](Self::load), but cheaper, because it does not check whether the catalog was lost.
+    /// Like [`load`](Self::load), but cheaper, because it does not check whether the catalog's objects have disappeared from the bucket.
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
         self.load(tenant).await
     }
@@ -65,16 +65,16 @@ pub(crate) struct Plan {
     pub(crate) marked: MarkedIngesters,
     /// The request for the store-gateways, or `None` if no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
-    /// The query for blocks whose hourly sums may have dropped a label that the selector uses. It selects only the series that still have
-    /// those labels.
+    /// A separate request for blocks in which old profiles are stored as hourly sums, which may have dropped a label that the selector
+    /// uses. It selects only the series that still have those labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
     pub(crate) catalog_answer: Option<PartialAnswer>,
     /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because memory keeps their number
     /// small.
     rows: u64,
-    /// The planned blocks whose catalog entries have only a summary instead of a list of partitions. `rows` includes them only after
-    /// [`complete`](Self::complete).
+    /// The planned blocks whose catalog entries have only a summary instead of a list of partitions (the data of each service). `rows`
+    /// includes them only after [`complete`](Self::complete).
     summarised: Vec<Arc<BlockMeta>>,
 }
 
@@ -102,8 +102,8 @@ impl Plan {
             catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
-                // Hourly sums drop some labels. A matcher such as `pod!="a"` would match a sum that has lost `pod`, although the sum may
-                // include that pod.
+                // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
+                // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection().selector;
                 let lost =
                     Vec::from_iter(selector.matchers().iter().filter(|matcher| block.may_lack_label_of(matcher)));
@@ -226,7 +226,8 @@ impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
         let (from, to) = query.row_time_range();
         let selection = query.selection();
-        // Coverage also reads empty profiles, whose types a partition does not list.
+        // A query for push times must also find profiles without samples. The catalog does not list their types, so do not filter blocks by
+        // type.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
         let services = NamedServices::from_selector(&selection.selector);
         let work = Work::of(query);

@@ -31,7 +31,8 @@ const VALUE_BYTES: usize = 40;
 pub(crate) struct ReadingsInput {
     /// The selection, groups, step and filters. The profile type can also be a short name such as `cpu`, or empty.
     pub(crate) query: FunctionSeriesInput,
-    /// If false, the step of `query` is ignored, and the coverage query chooses one.
+    /// Whether the request sets the time between points. If false, the step of `query` is ignored, and one is chosen from the length of the
+    /// range.
     pub(crate) is_step_given: bool,
     pub(crate) parts: Vec<Part>,
     pub(crate) by: FunctionValue,
@@ -129,8 +130,8 @@ impl Querier {
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = Report::new(ids, unit, range, totals.total());
-        // A type whose profiles are all empty does not appear in lists of types. So a type counts as missing only if the coverage query has
-        // found no profiles either.
+        // A profile type whose profiles have no samples does not appear in lists of types. So a type counts as missing only if no pushes of
+        // it were found either.
         if !is_stored && report.total.profiles == 0 {
             report.profile_types.clear();
         }

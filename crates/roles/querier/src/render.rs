@@ -19,8 +19,8 @@ pub(crate) fn diff(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Resul
 /// The consumer of a merged profile, which determines its metadata and how unnamed locations are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProfileConsumer {
-    /// Clients of `SelectMergeProfile`. Time and period keep their established values in that API, and locations without a function have no
-    /// line.
+    /// Clients of `SelectMergeProfile`. As they expect, the profile's time is the end of the range, and its period is a constant per
+    /// profile name. Locations without a function have no line.
     Program,
     /// Tools that open pprof files, such as `go tool pprof`.
     File,

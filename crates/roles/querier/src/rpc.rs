@@ -82,8 +82,8 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStackt
             let querier = querier.clone();
             let answers = Arc::clone(&answers);
             reply(async move {
-                // An asynchronous query validates its range in another task, which cannot set headers of this response. So record here
-                // whether the range is shortened.
+                // If the look-back limit shortens the range, a response header must say so. An asynchronous query validates its range in
+                // another task, which cannot set that header, so check the range here.
                 querier.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
                 Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(StacktracesAnswer))
             })

@@ -49,7 +49,8 @@ pub(crate) enum Detail {
 pub(crate) enum SelfValueOwner {
     /// The innermost function, whichever it is.
     Innermost,
-    /// The innermost function, except that goroutine profiles skip the functions of Go's runtime. Reports use this rule.
+    /// The innermost function of the stack. In goroutine profiles, it is the innermost function outside Go's runtime. Reports use this
+    /// rule.
     OutsideRuntime,
 }
 
@@ -82,7 +83,8 @@ struct WeightGroup {
     sample_labels: SampleLabels,
 }
 
-/// The weight groups of a selection. There are no groups if no profile has a value.
+/// The selected profiles, divided into groups that have about the same weight in a rate or average. There are no groups if no profile has a
+/// value.
 #[derive(Clone, Debug)]
 pub(crate) struct ResolvedSelection<'a> {
     querier: &'a Querier,
@@ -108,8 +110,9 @@ impl<'a> ResolvedSelection<'a> {
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
             let (weights, readings) = run_blocking(move || (readings.weight_groups(), readings)).await?;
-            // Read again without pools in two cases. Weight groups may need to select single processes, which a pool hides. And states,
-            // such as memory in use, must be averaged per process.
+            // The answer may have added up similar processes into pools. Read again with each process separate in two cases. The first is
+            // that processes with different weights must be selected individually. The second is that a state, such as memory in use, must
+            // be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
             if input.may_pool && readings.has_pools() && (has_filters || readings.total().measure != Measure::Rate) {
                 input.may_pool = false;
@@ -143,17 +146,17 @@ impl<'a> ResolvedSelection<'a> {
         Self { querier, caller, groups: selections.iter().map(group).collect() }
     }
 
-    /// Adds the weight groups of another selection, such as a further time range of the same query.
+    /// Adds the profiles of another selection with their weights, such as those of a further time range of the same query.
     pub(crate) fn append(&mut self, other: Self) {
         self.groups.extend(other.groups);
     }
 
-    /// Changes the factor of each weight group.
+    /// Applies `change` to the factor by which each group of equally weighted profiles is multiplied.
     pub(crate) fn reweigh(&mut self, change: impl Fn(f64) -> f64) {
         self.groups.iter_mut().for_each(|group| group.factor = change(group.factor));
     }
 
-    /// Returns a copy in which `change` has edited the sample filter of each weight group.
+    /// Returns a copy in which `change` has edited the filter on samples, in every group of equally weighted profiles.
     pub(crate) fn refilter(&self, change: impl Fn(&mut SampleFilter)) -> Self {
         let mut changed = self.clone();
         changed.groups.iter_mut().for_each(|group| change(&mut group.filter));
@@ -197,7 +200,7 @@ impl<'a> ResolvedSelection<'a> {
         Ok(own)
     }
 
-    /// Returns a copy in which `change` has edited each weight group. Groups for which it returns `None` are dropped.
+    /// Returns a copy in which `change` has edited each group of equally weighted profiles. Groups for which it returns `None` are dropped.
     fn narrow(&self, change: impl Fn(&mut WeightGroup) -> Option<()>) -> Self {
         let mut own = self.clone();
         own.groups.retain_mut(|group| change(group).is_some());
@@ -214,8 +217,9 @@ impl<'a> ResolvedSelection<'a> {
         Ok(services.into_iter().collect())
     }
 
-    /// Queries the series of each weight group, and passes them to `add` on a blocking thread, with the factor of the group. `add` returns
-    /// the size of the sum in bytes, which is charged to the memory budget of the query.
+    /// Queries the time series of each group of equally weighted profiles, and accumulates them in `sum`. `add` is called on a blocking
+    /// thread with the series and the group's weight. It returns the size of `sum` in bytes, which is reserved in the memory budget of the
+    /// query.
     pub(crate) async fn fold_series<T: Send + 'static>(
         &self,
         functions: FunctionMatch,
@@ -236,8 +240,8 @@ impl<'a> ResolvedSelection<'a> {
         Ok((sum, charge))
     }
 
-    /// Reads the weighted total of each `group_by` group, and the costs of the named functions. With `steps`, there is one value per step;
-    /// otherwise one for the whole range.
+    /// Reads the weighted total for each combination of `group_by` label values, and the costs of the named functions. With `steps`, there
+    /// is one value per time step; otherwise one for the whole range.
     pub(crate) async fn step_costs(
         &self,
         functions: BTreeSet<String>,
@@ -251,10 +255,11 @@ impl<'a> ResolvedSelection<'a> {
         self.fold_series(FunctionMatch::Names(functions), group_by, steps, StepCosts::new(steps), add).await
     }
 
-    /// Reads the costs of the stacks that pass the filter, and of all stacks. Their ratio turns a reading of whole profiles into a reading
-    /// of the filtered stacks. If the caller already has the costs of the filtered stacks, it passes them as `known` to save a query.
+    /// Reads the costs of the stacks that pass the filter, and of all stacks. Multiplying the rate or average of whole profiles by their
+    /// ratio gives that of the filtered stacks. If the caller already has the costs of the filtered stacks, it passes them as `known` to
+    /// save a query.
     ///
-    /// The caller must keep the returned charges for as long as it keeps the samples.
+    /// The caller must keep the returned memory reservations for as long as it keeps the samples.
     pub(crate) async fn read_filtered_stacks(
         &self,
         known: Option<StepCosts>,
@@ -290,11 +295,12 @@ impl<'a> ResolvedSelection<'a> {
         Ok((table, charge))
     }
 
-    /// Reads only the nodes that a flame graph shows. `sum` is the unweighted sum of all profiles. Returns `None` if the caller must read
-    /// the whole tree instead.
+    /// Reads only the `max_nodes` heaviest nodes of the call tree, which are those that a flame graph shows. `sum` is the unweighted sum of
+    /// all profiles. Returns `None` if the caller must read the whole tree instead.
     pub(crate) async fn top_k(&self, max_nodes: Option<usize>, sum: i64) -> Result<Option<ScaledTree>, StatusError> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
-        // The search adds integers, so that ties do not depend on the order of addition. `scale` converts the result back.
+        // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
+        // addition. `scale` converts the result back.
         let Some((weights, scale)) = to_whole_weights(&factors, sum) else { return Ok(None) };
         let side = self
             .groups
@@ -327,12 +333,12 @@ impl<'a> ResolvedSelection<'a> {
         Ok((tree, charge))
     }
 
-    /// Returns the factor of each weight group, in the same order as the result of [`Self::tree_sets`].
+    /// Returns the weight of each group of equally weighted profiles, in the same order as the result of [`Self::tree_sets`].
     pub(crate) fn list_weights(&self) -> impl Iterator<Item = f64> {
         self.groups.iter().map(|group| group.factor)
     }
 
-    /// Reads the exact trees of all weight groups, without their weights.
+    /// Reads the complete call trees of each group of equally weighted profiles. The weights are not applied.
     pub(crate) async fn tree_sets(&self) -> Result<(Vec<TreeSet>, Charge), StatusError> {
         let mut parts = Vec::new();
         let mut charge = Charge::empty();

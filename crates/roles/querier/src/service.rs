@@ -60,7 +60,7 @@ pub struct QuerierDeps {
     pub ingesters: Arc<dyn QueryTargets>,
     /// The source of the rows in committed blocks.
     pub gateways: Arc<dyn StoreGatewayApi>,
-    /// Lists the live blocks and the watermarks of each tenant.
+    /// Lists each tenant's current blocks, and up to which segment each write-ahead log is stored in them.
     pub catalog: Arc<CatalogStore>,
     /// The limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,

@@ -61,7 +61,7 @@ impl<'a> TenantQuery<'a> {
         selector.admits(TENANT_ID, tenant.as_str()).then_some(Self { tenant, query, asked, has_neighbours })
     }
 
-    /// Adds the tenant's own-code corrections to the stack filter of the query.
+    /// Adds to the query's stack filter the rules with which the tenant declares functions to be its own code or libraries.
     pub(crate) fn correct_own_code(mut self, corrections: &CorrectionsByTenant) -> Self {
         if let Some(own) = corrections.get(self.tenant)
             && let Some(stacks) = self.query.to_mut().filter_mut().and_then(|filter| filter.stacks.as_mut())
@@ -113,7 +113,7 @@ impl<'a> TenantQuery<'a> {
                     &query.group_by,
                     all.processes.iter_mut().flat_map(|it| &mut it.groups).map(|it| &mut it.group),
                 );
-                // Two tenants can have processes with the same labels.
+                // Two tenants can have processes with the same labels, so add the tenant label to keep them apart.
                 if self.has_neighbours {
                     all.processes.iter_mut().for_each(|process| process.labels = labelled(&process.labels));
                     all.processes.sort_by(|left, right| left.labels.cmp(&right.labels));

@@ -20,10 +20,12 @@ use parking_lot::Mutex;
 
 use crate::error::StoreGatewayError;
 
-/// One cached answer may take `1 / ANSWER_SHARE` of the result cache, and one sum of a service `1 / SUM_SHARE`.
+/// One cached answer may take `1 / ANSWER_SHARE` of the result cache. The samples of one service, summed by stack over several blocks, may
+/// take `1 / SUM_SHARE`.
 const ANSWER_SHARE: u64 = 8;
 const SUM_SHARE: u64 = 2;
-/// A service sum may use this many times its size limit while it is built, because its indexes take as much memory as the sum itself.
+/// While a service's samples are being summed by stack, the sum may use this many times its size limit. The lookup tables for building it
+/// take as much memory as the sum itself.
 const BUILDING_FACTOR: usize = 2;
 /// Minimum number of blocks for which merging and caching their trees pays off. Blocks share most of their call paths.
 const TREES_MIN: usize = 4;
@@ -76,8 +78,8 @@ struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the trees without the query's `Demand`. It can refer to all call tries of a querier in this process, and would keep them in
-        // memory.
+        // Copy the trees, so that they no longer refer to the query's `Demand`. That can point to all call paths that a querier in this
+        // process has cached, and would keep them in memory.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
@@ -100,7 +102,7 @@ impl CacheValue for CachedAnswer {
     }
 }
 
-/// A cache entry that marks a subquery's merged tree as too large to cache, so that later queries do not merge it again.
+/// A cache entry which records that the merged call tree of some blocks is too large to cache. Later queries then do not merge it again.
 struct OversizedTreeMarker;
 
 impl CacheValue for OversizedTreeMarker {
@@ -125,8 +127,8 @@ pub(crate) struct Subquery {
 }
 
 impl Subquery {
-    /// Builds the subquery for some blocks, or returns `None` if its answer is not worth caching. The blocks must be either all lasting or
-    /// all newer.
+    /// Builds the query restricted to the blocks in `outlines`, or returns `None` if its answer is not worth caching. Either all of the
+    /// blocks or none of them must have reached the compaction level `LASTING_LEVEL`.
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
@@ -136,8 +138,8 @@ impl Subquery {
         let is_lasting = outlines[0].is_lasting;
         let is_worth = match query {
             PartialQuery::Tree { .. } => is_lasting,
-            // With few blocks, a flame graph is just as fast from each block's own call trie. The exception is a query for all nodes, which
-            // comparisons send for their time slices.
+            // With few blocks, it is just as fast to build a flame graph from each block's own call tree. The exception is a query for all
+            // nodes, which a comparison sends for each slice of time.
             PartialQuery::TreeSet { demand, .. } => is_lasting && (outlines.len() >= TREES_MIN || demand.is_all()),
             _ => true,
         };
@@ -215,7 +217,7 @@ fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
     CacheKey::from_inputs(&(sources, format!("{:?}", v1::PartialQuery::from(query))))
 }
 
-/// Caches the outline of a block that a query has opened, so that later queries can look up cached answers without opening the block.
+/// Caches the basic metadata of a block that a query has opened. Later queries need it to look up cached answers without opening the block.
 pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
     let key = CacheKey::from_inputs(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
@@ -223,8 +225,8 @@ pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
     }
 }
 
-/// Returns one subquery for the lasting (fully compacted) blocks and one for the newer blocks. They are separate, so that a flush does not
-/// invalidate the answer for the compacted days. `blocks` must be in ascending order.
+/// Splits off the cacheable parts of a query: one for the fully compacted blocks, and one for the newer blocks. They are separate, so that
+/// a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCache,
     names: &QuerySymbolTables,
@@ -238,8 +240,8 @@ pub(crate) async fn choose_subqueries(
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
-    // Comparisons slice a day at whole minutes, and the next comparison uses the same slices. So such a range is worth caching even if it
-    // covers no block entirely.
+    // A comparison divides a day into slices of whole minutes, and the next comparison queries the same slices. So a range of whole minutes
+    // is worth caching even if it covers no block entirely.
     let is_round = (from.0 % MINUTE_MS, to.0 % MINUTE_MS) == (0, MINUTE_MS - 1);
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);
@@ -268,7 +270,7 @@ fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
 pub(crate) struct AnswerCache {
     answer_bytes_max: usize,
     sum_bytes_max: usize,
-    /// A lock for each service sum that is being looked up or built, so that only one query builds it.
+    /// One lock for each cached sum of a service's samples that is being looked up or built, so that only one query builds it.
     building: Mutex<HashMap<CacheKey, Weak<tokio::sync::Mutex<()>>>>,
 }
 
@@ -299,14 +301,15 @@ impl AnswerCache {
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }
 
-    /// Returns a builder for the service sum that can answer the subquery, or `None` if such a sum is not possible or not worthwhile.
+    /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`, which can then be answered from that sum.
+    /// Returns `None` if such a sum is not possible or not worthwhile.
     pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSumBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
         ServiceSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
-    /// Returns the cached service sum, or else runs `build`, which also reports whether its sum has all rows. The queries of a web page
-    /// arrive together, so one query builds the sum while the others wait for it.
+    /// Returns the cached sum by stack of a service's samples, or else runs `build`. `build` also reports whether its sum has all rows. The
+    /// queries of a web page arrive together, so one query builds the sum while the others wait for it.
     pub(crate) async fn get_or_build_sum(
         &self,
         cache: &QueryCache,

@@ -57,7 +57,7 @@ impl BlockCache {
         self.open.try_get_with((tenant.clone(), ulid), open).await
     }
 
-    /// Updates a block's weight after a read has changed its size.
+    /// Updates the size that the cache has recorded for a block, after a read has loaded more of the block into memory.
     pub(crate) async fn update_weight(&self, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
         self.open.insert((tenant.clone(), ulid), reader).await;
         self.settle().await;

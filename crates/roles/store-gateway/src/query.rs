@@ -76,8 +76,8 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
-    /// If set, the rows of all blocks are added to this sum of their service, which later queries can reuse. The blocks then return answers
-    /// only for the rows that do not fit into it.
+    /// If set, the samples of all blocks are summed by stack in this builder, so that later queries of the same service can reuse the sum.
+    /// Each block then returns an answer only for the rows that the sum cannot hold.
     sum: Option<Arc<ServiceSumBuilder>>,
 }
 
@@ -95,7 +95,7 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
     Ok(total)
 }
 
-/// Returns the cached answer of a subquery, or else computes and caches it.
+/// Returns the cached answer for the blocks of `subquery`, or else computes and caches it.
 async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<PartialAnswers, StatusError> {
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
@@ -109,7 +109,8 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
     Ok(parts)
 }
 
-/// Answers a subquery from the sum of its service if there is one, and otherwise from each block.
+/// Computes the answer for the blocks of `subquery`. If possible, it uses a cached sum by stack of the service's samples. Otherwise it
+/// reads each block.
 async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
     let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
@@ -301,7 +302,8 @@ fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) ->
     selected.map(|partition| partition.part).collect()
 }
 
-/// Answers the query for the partitions whose sums are cached, without reading from the bucket, and removes those partitions from `unread`.
+/// Answers the query for the partitions (the data of one service each) whose summed samples are cached, without reading from the bucket. It
+/// removes those partitions from `unread`.
 async fn answer_from_sums(
     read: &BlockRead,
     reader: &BlockReader,
@@ -322,9 +324,11 @@ async fn answer_from_sums(
     Ok(parts)
 }
 
-/// For a query without steps, widens the time range by a day on each side where it already includes the block's first or last profile. The
-/// result is the same, but the range no longer cuts through a day, which would require reading single profiles instead of a rollup. This
-/// matters because most ranges end at the current time.
+/// Widens the time range of a query that is not a time series, without changing its result. If the range includes the block's first
+/// profile, its start moves a day earlier. If it includes the last profile, its end moves a day later.
+///
+/// The range then no longer cuts through a day, so the precomputed sum of that day can be read instead of single profiles. This matters
+/// because most ranges end at the current time.
 fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);

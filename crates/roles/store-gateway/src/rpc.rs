@@ -32,12 +32,12 @@ impl std::fmt::Debug for StoreGatewayRpc {
     }
 }
 
-/// Creates the gRPC service for `flamelake_rpc::App::grpc`. It rejects messages larger than `bytes_max`.
+/// Creates the gRPC service for `flamelake_rpc::App::grpc`. It rejects messages larger than `message_bytes_max`.
 pub fn store_gateway_service(
     gateway: Arc<dyn StoreGatewayApi>,
-    bytes_max: usize,
+    message_bytes_max: usize,
 ) -> StoreGatewayServiceServer<StoreGatewayRpc> {
-    StoreGatewayServiceServer::new(StoreGatewayRpc { gateway }).max_decoding_message_size(bytes_max)
+    StoreGatewayServiceServer::new(StoreGatewayRpc { gateway }).max_decoding_message_size(message_bytes_max)
 }
 
 #[tonic::async_trait]

@@ -12,7 +12,8 @@ pub(crate) fn split_by_work(parts: &[u16], work: impl Fn(u16) -> u64, cores: usi
     let mut sum = 0_u64;
     for (at, part) in parts.iter().enumerate() {
         let more = work(*part);
-        // End the share if it is full, or if the next partition is so large that it belongs in a share of its own.
+        // End the current run of partitions if it has enough work for one core, or if the next partition is large enough for a run of its
+        // own.
         if at > start && (sum >= each || sum.saturating_add(more) > each.saturating_add(each / 2)) {
             shares.push(&parts[start..at]);
             start = at;

@@ -34,7 +34,7 @@ const TENANTS_AT_ONCE: usize = 4;
 pub struct Backup<'a> {
     /// The storage to back up. It is only read.
     pub storage: &'a Place,
-    /// Where the snapshot is written. The place must be empty or hold an earlier backup.
+    /// Where the snapshot is written. The folder or bucket must be empty or hold an earlier backup.
     pub backup: &'a Place,
     /// The tenants to copy. If the set is empty, all tenants are copied, together with the directory of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
@@ -65,9 +65,9 @@ pub struct BackupOutcomes {
 struct Run<'a> {
     request: &'a Backup<'a>,
     history: &'a History<'a>,
-    /// The manifest of the previous snapshot. It is empty in the first run.
+    /// The manifest (the stored description) of the previous snapshot. It is empty in the first run.
     earlier: Manifest,
-    /// Whether the storage is a different installation from the one in the backup, and `--replace` has overridden the refusal.
+    /// Whether the backup was taken from a different Flamelake installation, and the run continues only because of `--replace`.
     is_foreign: bool,
     at_ms: i64,
     /// The tenants and tokens of the storage.
@@ -84,11 +84,11 @@ impl<'a> Backup<'a> {
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
         Box::pin(async move {
             self.check_source().await?;
-            // The place is not marked as a backup yet. Later runs delete objects in it, so refuse it if it holds a server's data.
+            // The destination is not marked as a backup yet. Later runs delete objects in it, so refuse it if it holds a server's data.
             if self.backup.kind().await? == PlaceKind::Storage {
                 ensure!(
                     !self.backup.has_had_server().await? && self.backup.catalog.tenants().await?.is_empty(),
-                    "the place for the backup holds the data of a server, or a plain copy of it: choose an empty folder, bucket or prefix"
+                    "the backup location holds the data of a server, or a file-by-file copy of it: choose an empty folder, bucket or prefix"
                 );
                 self.backup.mark_as_backup().await?;
             }
@@ -109,7 +109,8 @@ impl<'a> Backup<'a> {
             is_foreign: false,
             at_ms: self.storage.now_ms(),
             directory: DirectoryCopy::read(&self.storage.bucket).await?,
-            // Read the logs before any catalog. A row that is flushed in between is then in the catalog, and cannot be missed.
+            // Read the write-ahead logs before any catalog. If a row is flushed in between, the catalog lists its block, so the row cannot
+            // be missed.
             spool: Spool::read_logs(self.storage, &self.tenants, self.report).await?,
             restore_times: self.storage.read_restore_times().await?,
         };
@@ -132,7 +133,7 @@ impl<'a> Backup<'a> {
         Ok(outcomes)
     }
 
-    /// Whether this run includes `owner`, which is the name of a tenant or `@directory`.
+    /// Whether this run backs up `owner`. That is the name of a tenant, or `@directory` for the list of tenants and tokens.
     fn covers(&self, owner: &str) -> bool {
         self.tenants.is_empty() || self.tenants.iter().any(|tenant| tenant.as_str() == owner)
     }
@@ -165,7 +166,8 @@ impl Run<'_> {
 
         let copy = async |tenant: &TenantId| (tenant.clone(), Box::pin(self.copy_tenant(tenant)).await);
         let copied: Vec<_> = stream::iter(&stored).map(copy).buffer_unordered(TENANTS_AT_ONCE).collect().await;
-        // Read the directory again, so that the snapshot includes the revocations and erasures that happened during a long run.
+        // Read the list of tenants and tokens again, so that the snapshot includes the tokens that were revoked and the tenants that were
+        // erased during a long run.
         let directory = DirectoryCopy::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
@@ -185,7 +187,8 @@ impl Run<'_> {
             match self.copy_directory(&directory).await {
                 Ok(part) => {
                     manifest.directory = Some(part);
-                    // The directory itself records earlier erasures, so the manifest needs to list only those since the last snapshot.
+                    // The copied list of tenants already records which tenants were erased earlier. So the manifest needs to list only
+                    // those erased since the last snapshot.
                     manifest.erased.retain(|name, _| self.earlier.tenants.contains_key(name));
                 }
                 Err(error) => self.fail(&mut manifest, DIRECTORY, &error),
@@ -213,7 +216,7 @@ impl Run<'_> {
                     .to_owned(),
             );
         }
-        // The `--keep` of a run for selected tenants must not become the default for runs that back up all tenants.
+        // The retention `--keep` of a run for selected tenants must not become the default for runs that back up all tenants.
         let sets_default = self.request.covers(DIRECTORY) || earlier.directory.is_none();
         let installation = match earlier.installation.as_str() {
             "" => format!("{:032x}", storage.clock.random()),
@@ -243,7 +246,7 @@ impl Run<'_> {
                         .note(format!("{tenant}: nothing to back up, because the storage has no data for this tenant"));
                     Ok(())
                 }
-                None => Err(anyhow!("the source has no tenant {tenant}")),
+                None => Err(anyhow!("the storage to back up has no tenant {tenant}: check the name and the flags --storage.…")),
             };
             if let Err(error) = settled {
                 self.fail(manifest, tenant.as_str(), &error);
@@ -281,7 +284,8 @@ impl Run<'_> {
         now.life() > life || (now.life() == life && now.is_erased())
     }
 
-    /// Returns the `--keep` that applies to an owner in this run.
+    /// Returns how long this run keeps the old copies of `owner`, which is a tenant or the list of tenants and tokens. The value comes from
+    /// `--keep`, or else from the previous run.
     fn keep_ms_of(&self, owner: &str) -> u64 {
         let of_flag = self.request.keep_ms().filter(|_| self.request.covers(owner));
         let of_last_run = self.earlier.part(owner).and_then(|part| part.keep_ms);
@@ -314,7 +318,7 @@ impl Run<'_> {
             (Some(before), Some(now)) => !before.is_same_as(now),
             _ => true,
         };
-        // A run that covers only erased tenants copies nothing, but must still remove their expired snapshots.
+        // If all tenants of this run have been erased, it copies nothing, but must still remove their expired snapshots.
         let has_something_to_remove = manifest.failures.is_empty() && !self.history.manifests.is_empty();
         has_something_to_remove || self.earlier.list_owners().chain(manifest.list_owners()).any(is_new)
     }

@@ -24,7 +24,7 @@ pub(crate) struct History<'a> {
     report: Reporter<'a>,
 }
 
-/// One copy of a tenant or of the directory. Later snapshots refer to the same copy until a run makes a new one.
+/// One copy of a tenant, or of the list of tenants and tokens. Later snapshots refer to the same copy until a backup run makes a new one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PartVersion<'a> {
     /// The first snapshot that contains this copy.
@@ -34,7 +34,8 @@ pub(crate) struct PartVersion<'a> {
 
 impl PartVersion<'_> {
     pub(crate) fn date(self) -> SnapshotTime {
-        // For a plain copy without manifests, use the snapshot's time, because that also covers the write-ahead logs.
+        // A file-by-file copy of a server's bucket has no index. Use the time of the whole snapshot then, because it also accounts for the
+        // write-ahead logs.
         let at_ms = if self.part.index.is_empty() { self.manifest.at_ms } else { self.part.at_ms };
         SnapshotTime { at_ms, is_misdated: self.manifest.is_misdated }
     }
@@ -95,7 +96,8 @@ impl<'a> History<'a> {
         Ok(())
     }
 
-    /// Returns an empty directory if the stored one is damaged. A restore reads it again later, and reports the damage then.
+    /// Reads the list of tenants and tokens, and returns an empty list if it is damaged. A restore reads it again later, and reports the
+    /// damage then.
     async fn read_directory_if_intact(&self) -> anyhow::Result<DirectoryCopy> {
         match DirectoryCopy::read(&self.place.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => Ok(DirectoryCopy::default()),
@@ -130,7 +132,7 @@ impl<'a> History<'a> {
         self.damaged.iter().any(|key| *key > newest)
     }
 
-    /// Returns the catalog and the documents of a tenant's part.
+    /// Returns a tenant's catalog and its documents (objects such as settings and rules), from the copy that `part` describes.
     pub(crate) async fn read_tenant(
         &self,
         tenant: &TenantId,
@@ -143,8 +145,8 @@ impl<'a> History<'a> {
         Ok((index.catalog()?, index.documents().cloned().collect()))
     }
 
-    /// Returns the tenants and tokens of `part`, and the objects with their changes and usage. If the part has no index, they are read from
-    /// their original keys.
+    /// Returns the tenants and tokens in the copy that `part` describes. Also returns the objects that record their changes and their
+    /// usage. If the copy has no index, everything is read from the keys that servers use.
     pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(DirectoryCopy, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
             let directory = match DirectoryCopy::read(&self.place.bucket).await {

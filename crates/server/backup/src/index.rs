@@ -61,8 +61,8 @@ impl OwnedObjects<'_> {
         Ok(serde_json::from_slice(&content)?)
     }
 
-    /// Stores an index, and returns its checksum. The write is skipped if the checksum equals `intact`, the checksum of an index that is
-    /// known to be stored.
+    /// Stores an index (the list of a copy's objects), and returns its checksum. `intact` is the checksum of an index that is known to be
+    /// stored. If the new index has the same checksum, nothing is written.
     pub(crate) async fn write_index(self, mut index: Index, intact: Option<&str>) -> anyhow::Result<String> {
         index.objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let content = Bytes::from(serde_json::to_vec(&index)?);
@@ -92,7 +92,7 @@ impl OwnedObjects<'_> {
     ) -> anyhow::Result<IndexEntry> {
         let digest = self.find(document, async |source| source.copy_to(target, key, report).await).await?;
         let copy = document.with_digest(digest);
-        copy.source_at(target, key).verify().await.context("verify the written copy")?;
+        copy.source_at(target, key).verify().await.context("cannot verify the object after copying it")?;
         Ok(copy)
     }
 
@@ -116,11 +116,11 @@ impl OwnedObjects<'_> {
 impl Index {
     pub(crate) fn catalog(&self) -> anyhow::Result<CatalogState> {
         CatalogState::from_checkpoint(self.state.as_bytes())
-            .map_err(|why| anyhow!("read the tenant's catalog from the snapshot: {why}"))
+            .map_err(|why| anyhow!("cannot read the tenant's catalog from the snapshot: {why}"))
     }
 
     pub(crate) fn directory(&self) -> anyhow::Result<DirectoryCopy> {
-        serde_json::from_str(&self.state).context("read the tenants and tokens")
+        serde_json::from_str(&self.state).context("cannot read the tenants and tokens from the snapshot")
     }
 
     pub(crate) fn documents(&self) -> impl Iterator<Item = &IndexEntry> {

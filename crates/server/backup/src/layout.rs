@@ -15,7 +15,8 @@ use crate::{Place, Reporter};
 pub(crate) const ADMIN: &str = "admin/";
 /// The folders of a tenant that are not copied as documents, because they are handled separately or the compactor recreates them.
 const NOT_DOCUMENTS: [&str; 5] = ["blocks", "catalog", "deletes", "grace", "live"];
-/// The folders outside `tenants/` with an empty object for each tenant that has such documents.
+/// The folders outside `tenants/` that list which tenants have findings or recording rules. They hold one empty object for each such
+/// tenant.
 const INDEXES: [&str; 2] = ["findings", "recording-rules"];
 /// Maximum number of attempts to read or copy data that servers are changing concurrently.
 pub(crate) const ATTEMPTS_MAX: u32 = 10;
@@ -32,7 +33,8 @@ impl Place {
         kind: PlaceKind,
         report: Reporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<IndexEntry>)> {
-        // In a backup, read the stored checkpoint. A catalog repair would adopt blocks that an interrupted run has left behind.
+        // In a backup, read the catalog exactly as it is stored. The usual repair would add the blocks that an interrupted backup run has
+        // left behind.
         let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_copy(tenant).await? };
         let (state, mut documents) = match copy {
             Some(state) => {
@@ -50,8 +52,9 @@ impl Place {
         tenant: &TenantId,
         report: Reporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
-        // The catalog and the deletes must be from the same moment. If a delete advanced between the two reads, it could claim to have
-        // rewritten blocks that the catalog still lists. So list the deletes before and after, and compare.
+        // The catalog and the progress of delete requests must be from the same moment. If a delete advanced between the two reads, it
+        // could claim to have rewritten blocks that the catalog still lists. So list the objects of the deletes before and after reading
+        // the catalog, and compare.
         let count_steps = |deletes: &[ObjectEntry]| {
             let names = deletes.iter().filter_map(|entry| entry.key.rsplit('/').next());
             names.filter(|name| !name.starts_with(REMOVED) && !name.starts_with(EMPTIED)).count()
@@ -89,7 +92,8 @@ impl Place {
         Ok(documents)
     }
 
-    /// Returns the index of the directory, with its changes up to the version of `directory`, and the usage.
+    /// Lists what a snapshot must copy besides the tenants' data. That is `directory` (the list of tenants and tokens), the change records
+    /// up to its version, and the usage records.
     pub(crate) async fn list_directory(&self, directory: &DirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
         entries.retain(|entry| !directory.is_later_change(&entry.key));

@@ -51,7 +51,8 @@ pub fn list_snapshots<'a>(
     })
 }
 
-/// Reports damaged manifests, wrong snapshot times, failures of the last run, and tenant names that were reused.
+/// Reports damaged snapshot descriptions, snapshot times from a wrong clock, failures of the last backup run, and tenant names that were
+/// reused.
 fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool, report: Reporter<'_>) {
     for key in &history.damaged {
         report.fault(format!("the manifest {key} is damaged"));

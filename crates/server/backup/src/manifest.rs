@@ -33,17 +33,20 @@ pub(crate) struct Manifest {
     pub(crate) source: String,
     /// A random id of the installation. It changes only when `--replace` lets a different installation overwrite the backup.
     pub(crate) installation: String,
-    /// The retention of old snapshots that applies to a new tenant if a run has no `--keep` flag.
+    /// How long old snapshots of a new tenant are kept, in milliseconds, if a backup run has no `--keep` flag.
     pub(crate) keep_ms: u64,
     pub(crate) directory: Option<Part>,
     pub(crate) tenants: BTreeMap<String, Part>,
-    /// The error for each owner that the backup run could not copy. If such an owner has a part, an earlier run copied it.
+    /// The error for each tenant, or other item, that the backup run could not copy. If this snapshot still has a copy of it, an earlier
+    /// run made that copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) failures: BTreeMap<String, String>,
-    /// The life number of each erased tenant, by name. A backup of selected tenants needs this, because it does not include the directory.
+    /// The erased tenants by name, each with the number that distinguishes it from other tenants of the same name. A backup of selected
+    /// tenants needs this, because it does not include the list of tenants and tokens.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) erased: BTreeMap<String, u64>,
-    /// The owners whose parts were removed from this snapshot because they were older than `--keep` allows.
+    /// The tenants whose copies were removed from this snapshot because they were older than `--keep` allows. It can also contain
+    /// `@directory`, the list of tenants and tokens.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) expired: BTreeSet<String>,
     /// Whether `at_ms` is out of order with the times of the other snapshots, which indicates a wrong clock.
@@ -54,16 +57,18 @@ pub(crate) struct Manifest {
 /// A manifest's entry for one tenant, or for the directory of tenants and tokens.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Part {
-    /// The checksum of the [`Index`](crate::index::Index). Empty if the place has no manifests.
+    /// The checksum of the [`Index`](crate::index::Index), which lists the objects of this copy. Empty if the backup has no manifests, as
+    /// in a file-by-file copy of a bucket.
     pub(crate) index: String,
     /// The copy contains all profiles that were acknowledged before this time. If it is reused from an earlier run, this is before the
     /// manifest's time.
     pub(crate) at_ms: i64,
-    /// Objects that were last modified before this time have been verified. This is the modification time of the first manifest with this
-    /// part, by the object store's clock, so it is filled in when that manifest is read.
+    /// Objects that were last modified before this time have been verified. It is the object store's modification time of the first
+    /// manifest that contains this copy. That time is unknown while the manifest is written, so it is filled in when the manifest is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verified_ms: Option<i64>,
-    /// The `--keep` of the run that made this copy. Release 0.3.0 did not record it, so it defaults to the manifest's value.
+    /// The retention (`--keep`) of the backup run that made this copy. Release 0.3.0 did not record it, so it defaults to the manifest's
+    /// `keep_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_ms: Option<u64>,
     /// When the tenant was last restored before this copy was made, or 0 if it never was. Release 0.3.0 did not record it.
@@ -112,7 +117,8 @@ impl Manifest {
         write_and_compare(bucket, &self.key(), with_checksum(&serde_json::to_vec(self)?).into()).await
     }
 
-    /// Returns the part of a tenant, or of [`DIRECTORY`].
+    /// Returns this snapshot's entry for the tenant named `owner`. For [`DIRECTORY`], it returns the entry for the list of tenants and
+    /// tokens.
     pub(crate) fn part(&self, owner: &str) -> Option<&Part> {
         if owner == DIRECTORY { self.directory.as_ref() } else { self.tenants.get(owner) }
     }
@@ -136,7 +142,7 @@ impl Manifest {
 }
 
 impl Part {
-    /// Returns a part in which only the number of profiles and the size are set, both summed over the catalog's blocks.
+    /// Returns an entry in which only the number of profiles and the size are set, both summed over the catalog's blocks.
     pub(crate) fn measure(state: &CatalogState) -> Self {
         Self {
             profiles: state.blocks.values().map(|meta| meta.profiles()).sum(),
@@ -145,7 +151,7 @@ impl Part {
         }
     }
 
-    /// Whether both parts describe the same copy. A run that does not copy an owner reuses that owner's last part.
+    /// Whether both entries describe the same copy. If a backup run does not copy a tenant, its snapshot repeats the tenant's last entry.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         self.at_ms == other.at_ms && self.index == other.index
     }

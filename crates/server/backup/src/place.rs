@@ -27,7 +27,7 @@ pub struct Place {
     pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) logs: Vec<Arc<dyn LogStore>>,
     pub(crate) clock: SharedClock,
-    /// The folder of a temporary place, which is deleted when the last clone is dropped.
+    /// The temporary folder that holds the data, if this location is temporary. The folder is deleted when the last clone is dropped.
     _folder: Option<Arc<TempDir>>,
 }
 
@@ -82,7 +82,7 @@ impl Place {
         Ok(self.bucket.put(BACKUP_MARK, Bytes::from_static(b"snapshots\n")).await?)
     }
 
-    /// Whether a server has ever used this place, judged by two folders that only servers create.
+    /// Whether a server has ever used this folder or bucket. Only servers create the folders `log` and `server` in it.
     pub(crate) async fn has_had_server(&self) -> anyhow::Result<bool> {
         Ok(self.bucket.list_folders("").await?.iter().any(|folder| folder == "log" || folder == "server"))
     }
@@ -93,7 +93,7 @@ impl Place {
         let entries = self.bucket.list("log/").await?;
         let segments = entries.iter().filter_map(|entry| entry.key.rsplit_once('/'));
         let segments: Vec<_> = segments.filter(|(_, name)| name.parse::<u64>().is_ok()).collect();
-        // A log is sealed if its last segment is a tombstone.
+        // A log accepts no more writes if its last segment is the end marker (a tombstone).
         for (log, last) in segments.chunk_by(|a, b| a.0 == b.0).filter_map(<[_]>::last) {
             if !self.read_optional(&format!("{log}/{last}")).await?.is_some_and(|last| Segment::is_tombstone(&last)) {
                 return Ok(Some((*log).to_owned()));

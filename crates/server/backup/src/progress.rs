@@ -59,7 +59,7 @@ pub enum Event {
 }
 
 impl Reporter<'_> {
-    /// Returns a report that discards all events, for temporary copies. Their counts go to `progress`.
+    /// Returns a reporter that discards all events and only counts in `progress`. It is used for copies into temporary folders.
     pub(crate) fn silent(progress: &Progress) -> Reporter<'_> {
         Reporter { progress, listener: &|_| () }
     }

@@ -76,7 +76,7 @@ pub struct RestoreCounts {
 struct Run<'a> {
     request: &'a Restore<'a>,
     history: &'a History<'a>,
-    /// The rows in the write-ahead logs of the source, if it is a plain copy of a storage.
+    /// The rows in the write-ahead logs of the backup. There are some only if the backup is a file-by-file copy of the servers' bucket.
     backup_logs: Spool,
     /// The rows in the storage's write-ahead logs. The restore treats them as already present.
     storage_logs: Spool,

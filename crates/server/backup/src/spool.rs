@@ -121,7 +121,8 @@ impl Spool {
         logs.any(|(log, segments)| segments.range(state.watermark(log) + 1..).next().is_some())
     }
 
-    /// Writes the rows above the watermarks into blocks of `target`, and adds these to `state`.
+    /// Writes the tenant's logged rows that the blocks of `state` do not contain yet into new blocks in `target`. It adds the new blocks to
+    /// `state`.
     pub(crate) async fn write_blocks(
         &self,
         tenant: &TenantId,

@@ -5,7 +5,7 @@
 
 use flamelake_model::DAY_MS;
 
-/// A gap of up to this length before the newest run is never treated as a clock error.
+/// If the newest backup run follows the previous one within this time, the gap is never treated as a clock error.
 const PAUSE_DOUBTED_MS: i64 = 2 * DAY_MS;
 
 /// Returns for each time whether it is out of order. `times` must be in the order of the runs.
@@ -46,7 +46,8 @@ pub(crate) fn measure_ages(times: &[i64]) -> SnapshotAges {
     let right =
         Vec::from_iter(times.iter().zip(&is_misdated).filter(|(_, is_wrong)| !**is_wrong).map(|(time, _)| *time));
     let mut now_ms = right.last().copied().unwrap_or_default();
-    // After an unusually long gap, ignore the newest time. Only the next run can show whether backups were paused or the clock has jumped.
+    // After an unusually long gap between backup runs, ignore the time of the newest run. Only the next run can show whether backups were
+    // paused or the clock has jumped.
     if let [.., before_last, last, newest] = right[..]
         && newest - last > PAUSE_DOUBTED_MS.max(2 * (last - before_last))
     {

@@ -1,5 +1,5 @@
-//! Admits pushes only while this process's ingester is registered, and adds the epoch of the ring
-//! to query results.
+//! Accepts pushes only while this process's ingester is registered in the cluster's member list. It also adds the version of that list to
+//! query results.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -54,8 +54,10 @@ impl Admission {
     }
 }
 
-/// The ingester of a single server. No other ingester can accept a refused push, so it returns `unavailable` to make clients retry.
-/// It checks only read-only mode, because its ports open and close instead of a registration.
+/// Wraps the ingester of a single server, and refuses pushes in read-only mode. No other ingester can accept a refused push, so it returns
+/// `unavailable` to make clients retry.
+///
+/// A single server does not register in a cluster. During startup and shutdown, its ports keep pushes away instead.
 pub(crate) struct AdmittingSingleIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) admission: Admission,

@@ -45,8 +45,8 @@ impl Announcements {
         spreads.shards(key, time_ns / SECOND_NS, now_ns / SECOND_NS)
     }
 
-    /// Reads the announcements of a snapshot, and returns this process's own. `routes` is true for a distributor, which is the only role
-    /// that needs to know over how many ingesters a tenant is spread.
+    /// Reads what the other members have published in `snapshot`, and returns what this process must publish. `routes` is true for a
+    /// distributor, which is the only role that needs to know over how many ingesters a tenant is spread.
     pub(crate) fn exchange(&self, snapshot: &Snapshot, routes: bool, now_ns: i64) -> Announcement {
         let members = snapshot.members().iter().filter(|_| routes);
         let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();

@@ -100,7 +100,7 @@ impl Cluster {
         &self.instance.id
     }
 
-    /// Finds the members that the roles of this process call.
+    /// Returns the lookup through which the roles of this process find the cluster's ingesters and store-gateways.
     pub fn members(&self) -> Arc<RingMembers> {
         Arc::clone(&self.members)
     }
@@ -110,7 +110,8 @@ impl Cluster {
         self.config.is_alone
     }
 
-    /// The hook with which the ingester registers again after its log was sealed.
+    /// Returns the hook with which the ingester rejoins the cluster after another ingester has taken it for lost and closed its write-ahead
+    /// log.
     pub fn registrar(&self) -> Arc<dyn Registrar> {
         Arc::clone(&self.registration) as _
     }
@@ -247,7 +248,8 @@ impl Cluster {
         left
     }
 
-    /// Removes this process's liveness key if it is still a member. This is the last step of a shutdown.
+    /// Revokes this process's etcd lease if it is still a member, so that the other members see that it is not running. This is the last
+    /// step of a shutdown.
     pub(crate) async fn end_liveness(&self) {
         run_with_timeout(
             &self.clock,

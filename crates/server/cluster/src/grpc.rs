@@ -19,7 +19,7 @@ use crate::ring_view::{KnownIngester, RingView};
 pub struct GrpcRemote(Peers);
 
 impl GrpcRemote {
-    /// Creates a remote that uses these connections.
+    /// Creates a client for other cluster members that uses the gRPC connections in `peers`.
     pub fn new(peers: Peers) -> Self {
         Self(peers)
     }

@@ -1,4 +1,4 @@
-//! Both ends of the gRPC service that carries [`Inquiries`].
+//! The client and server of the gRPC service through which a process sends a request to all members of the cluster ([`Inquiries`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

@@ -28,7 +28,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 
-/// The supervisor stages for steps 2 to 6 of the shutdown. The highest stage stops first.
+/// This constant and the next four order the steps 2 to 6 of the shutdown, which the module documentation lists. The tasks with the highest
+/// number stop first.
 const NOTIFY: usize = 4;
 const PORTS: usize = 3;
 const INGESTER: usize = 2;
@@ -70,17 +71,18 @@ impl Lifecycle {
         self.0.unless_failed(step).await
     }
 
-    /// Serves a port until the token is cancelled. Requests in flight then have the duration `drain` to finish.
+    /// Serves a port until the token is cancelled. Requests in flight then have `drain_timeout` to finish.
     pub fn port<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
-        drain: Duration,
+        drain_timeout: Duration,
         serve: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) {
-        self.0.stage(PORTS).task(name, drain + MARGIN, |stop| infallible(serve(stop)));
+        self.0.stage(PORTS).task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
     }
 
-    /// Supervises the ring and ends this process's liveness at shutdown. Call it as soon as the ring has been read.
+    /// Stops the process if watching the cluster's member list fails, and revokes the process's etcd lease at shutdown. Call it as soon as
+    /// the member list has been read.
     pub fn ring(&mut self, cluster: &Arc<Cluster>) {
         let member = Arc::clone(cluster);
         let ring = cluster.handle();
@@ -111,22 +113,22 @@ impl Lifecycle {
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
-    pub fn on_stop_notify(&mut self, name: &'static str, tell: impl Future<Output = ()> + Send + 'static) {
-        self.0.stage(NOTIFY).on_stop(name, MARGIN, tell);
+    pub fn on_stop_notify(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
+        self.0.stage(NOTIFY).on_stop(name, MARGIN, notify);
     }
 
-    /// Joins the ring, calls `ready`, runs until `shutdown` completes, and then stops all tasks in order.
+    /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.
     pub async fn run(
         mut self,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
-        ready: impl FnOnce(),
+        on_ready: impl FnOnce(),
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), LifecycleError> {
         let announcer = cluster.announcer();
         self.unless_failed(cluster.join()).await??;
         self.background("announcements", |stop| async move { stop.run_until_cancelled(announcer).await.unwrap_or(()) });
-        ready();
+        on_ready();
         let leave = async {
             shutdown.await;
             cluster.retire().await;

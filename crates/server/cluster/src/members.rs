@@ -23,7 +23,7 @@ use crate::announcements::Announcements;
 use crate::remote::Remote;
 use crate::ring_view::RingView;
 
-/// Maximum number of candidates to read a block or to answer for a missing ingester.
+/// Maximum number of store-gateways that are tried for one block, and of ingesters that are asked to answer for an unreachable ingester.
 const CANDIDATES: usize = 3;
 /// How long a query waits to learn of a ring epoch that an ingester already knows.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,7 +49,8 @@ pub struct RingMembers {
     own: MemberId,
     remote: Arc<dyn Remote>,
     clock: SharedClock,
-    /// A view fetched from an ingester while etcd was behind. It is used as long as it is newer than the ring.
+    /// The list of ingesters that was fetched from an ingester because updates from etcd were late. It is used as long as it is newer than
+    /// the list from etcd.
     fetched_view: Mutex<Option<RingView>>,
     ingester: OnceLock<Arc<dyn IngesterApi>>,
     gateway: OnceLock<Arc<dyn StoreGatewayApi>>,
@@ -92,7 +93,7 @@ impl RingMembers {
         self.ring.snapshot().querier_for(tenant).is_some_and(|member| member.id == self.own)
     }
 
-    /// Whether the ring gives work to this process.
+    /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
     pub fn is_usable(&self) -> bool {
         self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.is_usable())
     }
@@ -102,12 +103,14 @@ impl RingMembers {
         self.ring.snapshot().compactor_for(tenant).is_some_and(|member| member.id == self.own)
     }
 
-    /// The position of this process among the usable compactors, and their number. `None` if this process is not one of them.
+    /// Returns the index of this process among the compactors that can be assigned work, and the number of these compactors. `None` if this
+    /// process is not one of them.
     pub fn compactor_position(&self) -> Option<(usize, usize)> {
         self.ring.snapshot().compactor_position(&self.own)
     }
 
-    /// The highest format of catalogs and blocks that all members read. It is `None` while this process may have missed a member.
+    /// The highest format version of catalogs and blocks that all members of the cluster can read. It is `None` while this process's member
+    /// list may be incomplete.
     pub fn storage_format(&self) -> Option<u32> {
         self.ring.complete_snapshot().map(|snapshot| snapshot.storage_format())
     }
@@ -135,7 +138,7 @@ impl RingMembers {
         fetched_view.unwrap_or_else(|| RingView::from_snapshot(&snapshot))
     }
 
-    /// Fetches a view of at least `epoch` from any ingester. Returns whether one had it.
+    /// Fetches the list of ingesters from any ingester whose version of it is at least `epoch`. Returns whether one had such a version.
     async fn fetch_view(&self, epoch: u64) -> bool {
         let known = self.view().ingesters;
         let mut requests: FuturesUnordered<_> = known.iter().map(|ingester| self.remote.view(ingester)).collect();
@@ -214,7 +217,8 @@ impl AppendTargets for RingMembers {
 #[async_trait]
 impl AdminTargets for RingMembers {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
-        // A new ingester announces itself to the other ingesters, but not to compactors.
+        // Ask the ingesters for their member lists. A new ingester makes sure that the other ingesters know it, but does not wait for
+        // compactors.
         loop {
             let RingView { epoch, ingesters } = self.view();
             let others = ingesters.iter().filter(|known| known.name != self.own.as_str());
@@ -238,8 +242,9 @@ impl QueryTargets for RingMembers {
         let RingView { epoch, ingesters } = self.view();
         let members =
             ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
-        // A query skips the ingesters in `marking` unless the tenant's catalog names them. That is safe only if this process knows all
-        // ingesters. Otherwise the list stays empty and all are queried, so that their answers can reveal a newer ring.
+        // `marking` lists the ingesters that record in a tenant's catalog that they hold its rows. A query skips them unless the catalog
+        // names them. That is safe only if this process knows all ingesters. Otherwise `marking` stays empty and all are queried, so that
+        // their answers can reveal a newer member list.
         let complete = self.ring.complete_snapshot().filter(|snapshot| snapshot.epoch() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
         IngesterSet { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
@@ -311,7 +316,8 @@ impl StoreGateways for RingMembers {
         let snapshot = self.ring.snapshot();
         match MemberId::parse(name).ok().and_then(|id| snapshot.get(&id)) {
             Some(seen) if seen.member.id == self.own => {}
-            // Every member has reached epoch 0, so it answers at once. The query itself reports a broken connection.
+            // Use `wait_for_epoch` as a ping: waiting for version 0 of the member list returns at once. Ignore errors, because the query
+            // itself reports a broken connection.
             Some(seen) => drop(self.remote.wait_for_epoch(&seen.member, 0).await),
             // A process that has left the ring is treated like one that never answers.
             None => std::future::pending().await,

@@ -17,8 +17,8 @@ use crate::remote::Remote;
 
 /// Delay between attempts to reach etcd or a member.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long to wait for members that do not answer, as a multiple of the lease's TTL. By then they are either considered dead by all
-/// members, or they learn of this process from an ingester (`IngesterSet::epoch`).
+/// How long a joining process waits for members that do not answer, as a multiple of the etcd lease's TTL. After that time, such a member
+/// is either considered dead by all, or it learns of this process from an ingester's answer (`IngesterSet::epoch`).
 const LEASES: u32 = 3;
 
 /// Changes this process's state in the ring, and admits or refuses pushes accordingly.
@@ -98,7 +98,7 @@ impl Registration {
         }
     }
 
-    /// Removes the liveness key but keeps the membership. Does nothing if the process has already left.
+    /// Marks this process as not running in etcd, but keeps it in the member list. Does nothing if the process has already left.
     pub(crate) async fn pause(&self) -> Result<(), RingError> {
         match self.membership.lock().await.take() {
             Some(membership) => membership.pause().await,
@@ -120,7 +120,8 @@ impl Registration {
         }
     }
 
-    /// Retries until `work` succeeds, or until this process has lost its id and is about to exit.
+    /// Retries until `work` succeeds. It also returns if another process has registered with the same member id, because this process is
+    /// then about to exit.
     async fn retry_until_done<F: Future<Output = Result<(), RingError>>>(&self, work: impl Fn() -> F) {
         loop {
             match work().await {

@@ -8,23 +8,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_ring::Spread;
 
-/// A statement takes effect this many seconds after it is made, so that all distributors have received it by then.
+/// A newly published number of ingesters for a service takes effect after this many seconds, so that all distributors have received it by
+/// then.
 const LEAD_S: i64 = 5;
-/// A statement lasts for one to two of these periods. It ends at a multiple of the period, so that one write renews many statements.
+/// A published number of ingesters for a service is valid for one to two of these periods. Its validity ends at a multiple of the period,
+/// so that one write to etcd renews it for many services.
 const PERIOD_S: i64 = 3600;
 /// A profile is routed by its own timestamp only if that is within this many seconds of now. Other profiles are routed like current ones,
 /// so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
-/// Maximum number of statements of one distributor, which then take about 600 kB of its record.
+/// Maximum number of `Spread` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
 
-/// The statements that one distributor knows and makes. All times are in Unix seconds.
+/// The `Spread` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
+/// All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
     /// The statements that were read from the ring. Routing uses only these, so that all distributors agree.
     known: BTreeSet<Spread>,
     own: BTreeSet<Spread>,
-    /// The shard counts that this distributor needs but has not published yet, by ring key.
+    /// The numbers of ingesters that this distributor needs but has not published yet, by the routing hash of the tenant and service.
     wanted: BTreeMap<u32, u32>,
 }
 
@@ -36,7 +39,8 @@ impl Spreads {
         in_force.map(|spread| spread.shards).fold(1, u32::max)
     }
 
-    /// Records that this distributor needs `shards` ingesters for `key`. Returns whether a new statement must be published.
+    /// Records that this distributor needs `shards` ingesters for the routing hash `key`. Returns true if the distributor must publish that
+    /// number, because no known entry provides enough ingesters for long enough.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
         let suffices = |spread: &Spread| {
             spread.shards >= shards
@@ -50,7 +54,8 @@ impl Spreads {
         is_new
     }
 
-    /// Merges in the statements found in the ring, drops expired ones, and returns the statements that this distributor must publish.
+    /// Updates the known numbers of ingesters per service: adds the entries that distributors have published (`in_ring`), and drops expired
+    /// ones. Returns the entries that this distributor must publish.
     pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<Spread>, now_s: i64) -> Vec<Spread> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
@@ -60,7 +65,8 @@ impl Spreads {
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
         let new =
             std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| Spread { key, shards, from_s, until_s });
-        // Also republish statements that are no longer in the ring because their distributor has left, so that new distributors see them.
+        // Also republish the known entries that have disappeared from etcd because their distributor has left, so that new distributors see
+        // them.
         let room = STATED_MAX.saturating_sub(self.own.len());
         self.own.extend(self.known.difference(in_ring).copied().chain(new).take(room));
         self.own.iter().copied().collect()

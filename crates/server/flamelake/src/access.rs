@@ -5,7 +5,7 @@ use flamelake_auth::{Access, Right};
 
 /// Exact paths, and prefixes that end in `/`. The longest match wins.
 const PATHS: &[(&str, Access)] = &[
-    // Kubelets and Prometheus send no tokens. Without one, these paths reveal nothing about any tenant.
+    // Kubelets and Prometheus send no tokens. For a request without a token, these paths reveal nothing about any tenant.
     ("/ready", Access::Open),
     ("/healthz", Access::Open),
     ("/metrics", Access::Open),

@@ -19,7 +19,8 @@ const GZIP_LAYERS_MAX: usize = 3;
 const FRAME_BYTES: usize = 160;
 /// How many bytes at the start of a file are checked to decide whether it is text.
 const TEXT_PROBE_BYTES: usize = 4096;
-/// The memory per input byte: for text in addition to its frames, and for other formats in total.
+/// The bytes of memory needed to decode one byte of a file. For text formats, `FRAME_BYTES` per stack frame is added. `BINARY_FACTOR` is
+/// the total for all other formats.
 const TEXT_FACTOR: usize = 2;
 const BINARY_FACTOR: usize = 10;
 /// The default maximum profile size of `/ingest`. Much larger files usually fit within it, because most of a file only repeats stacks.
@@ -41,7 +42,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
             plain = gunzip(&plain, UNPACKED_BYTES_MAX, &memory).map_err(|error| error.message)?;
         }
     }
-    // The memory estimate is based on the size of the file, so another layer of compression would defeat it.
+    // Refuse a file that is still compressed. The memory for decoding is estimated from the file's size, which would be far too small.
     if let Some(capture) = detect_compressed_capture(&plain) {
         return Err(capture.to_string());
     }
@@ -53,7 +54,8 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.take(usual_bytes).map_err(|error| error.message)?;
     let format = Format::detect(&plain).map_err(|error| error.to_string());
-    // Decoding can be stopped at a profile size only for formats that are converted. For pprof and unknown formats, charge the worst case.
+    // The converters of other formats can stop when the profile exceeds a size, but pprof is not converted. For pprof and unknown formats,
+    // reserve the worst-case memory at once.
     if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;
     }

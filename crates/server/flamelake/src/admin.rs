@@ -132,8 +132,8 @@ async fn ready(State(admin): State<StatusState>) -> Response {
     }
 }
 
-/// Serves the Prometheus text format, or OpenMetrics if there are exemplars and the client accepts it. Tenants are named only to callers
-/// who may see them.
+/// Serves the metrics in the Prometheus text format, or as OpenMetrics if there are exemplars and the client accepts it. A tenant's name is
+/// shown only to callers that may see that tenant.
 async fn metrics(
     State(admin): State<StatusState>,
     visible: Option<Extension<VisibleTenants>>,
@@ -194,7 +194,8 @@ struct FlushScope {
     tenant: Option<String>,
 }
 
-/// Writes the heads as blocks, and responds when they are committed. The status reflects the result.
+/// Writes the ingester's in-memory rows into blocks, and responds when the blocks are committed. The HTTP status says whether that
+/// succeeded.
 async fn flush(State(admin): State<StatusState>, Query(scope): Query<FlushScope>) -> Result<Response, HttpError> {
     let tenant = scope.tenant.as_deref().map(TenantId::parse).transpose();
     let tenant = tenant.map_err(|error| StatusError::invalid_argument(error.to_string()))?;

@@ -22,7 +22,7 @@ pub(crate) struct Arenas {
 }
 
 impl Arenas {
-    /// Configures the decay. Call it before other threads are started.
+    /// Sets how soon jemalloc returns freed memory to the system. Call it before other threads are started.
     pub(crate) fn prepare() -> Self {
         let set_by_operator = std::env::var("_RJEM_MALLOC_CONF").unwrap_or_default();
         if !set_by_operator.contains("decay") {

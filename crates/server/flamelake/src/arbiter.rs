@@ -1,5 +1,5 @@
-//! Opens the bucket, and selects what decides between concurrent put-if-absent requests: the object store, or etcd if the store cannot
-//! (`log.arbiter`).
+//! Opens the bucket. If two processes create the same object at once, exactly one must succeed. The object store ensures that with
+//! conditional puts. For a store without them, `log.arbiter` makes etcd choose the winner.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -77,7 +77,7 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
         info!(backend, "checking the object store with concurrent creates below probe/");
     }
     let mut check = Box::pin(async {
-        bucket.probe_put_if_absent().await.context("check the object store")?;
+        bucket.probe_put_if_absent().await.context("cannot check that the object store supports conditional creates")?;
         sweep(bucket).await;
         warn_of_versions(bucket, settings).await;
         anyhow::Ok(())
@@ -95,8 +95,8 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
     }
 }
 
-/// Removes the arbiter entries and objects that interrupted puts have left behind. Does nothing without an arbiter. After a failure, the
-/// next start tries again.
+/// Removes the etcd entries and the objects that interrupted writes have left behind. Does nothing unless `log.arbiter` is `etcd`. After a
+/// failure, the next start tries again.
 async fn sweep(bucket: &Bucket) {
     match bucket.sweep_arbiter(ABANDONED_AFTER).await {
         Ok((0, 0)) => {}

@@ -34,7 +34,8 @@ use crate::single::recorded_disks;
 const LINE_EVERY: Duration = Duration::from_secs(30);
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
-/// Runs a backup command. In `backup`, only the storage settings are used, which describe the backup's location.
+/// Runs a backup command. `server` has the settings of the servers. Of the settings in `backup`, only `storage.*` is used, which gives the
+/// location of the backup.
 pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &ServerSettings) -> anyhow::Result<()> {
     let Command { tenants, action } = command;
     let progress = Progress::default();
@@ -61,7 +62,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 let exclusion = exclude_servers(server, &bucket).await?;
                 let evidence_of_use = exclusion.as_ref().err().cloned();
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);
-                // The logs show which profiles a tenant has that are not in blocks yet.
+                // Open the destination's write-ahead logs too, so that profiles which are not in blocks yet count as present.
                 let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
                 let restore = Restore {
                     backup: &source,
@@ -222,19 +223,21 @@ async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<Change>> {
     }
 }
 
-/// Checks that no server uses the storage. The inner error describes the evidence of a running server. On success, returns the lock that
-/// keeps servers from starting, if the storage is a folder that a server has used.
+/// Checks that no server uses the storage. If one may be running, the inner `Err` says why.
+///
+/// Otherwise, if the storage is a folder that a server has used, the result holds that folder's lock. No server can start while the caller
+/// keeps it.
 async fn exclude_servers(
     settings: &ServerSettings,
     bucket: &Bucket,
 ) -> anyhow::Result<Result<Option<FileLogStore>, String>> {
     for change in ring_keys(settings).await? {
         if let Change::Alive(id, Some(_)) = change {
-            return Ok(Err(format!("member {id} of its cluster is running")));
+            return Ok(Err(format!("member {id} of the cluster that uses this storage is running")));
         }
     }
     if !recorded_disks(bucket).await?.is_empty() {
-        return Ok(Err("a server has its write-ahead log on a local disk".to_owned()));
+        return Ok(Err("a server that uses this storage still has its write-ahead log on a local disk".to_owned()));
     }
     let lock = |folder: PathBuf| {
         FileLogStore::open(&folder, 0, SystemClock::shared(), JournalMetrics::register(&Registry::new()))

@@ -171,8 +171,8 @@ fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
 }
 
 fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<()> {
-    // YAML can read an unquoted folder name as a number and change its spelling. Earlier releases used the changed spelling, so using the
-    // original one now would silently switch an existing installation to an empty folder.
+    // YAML can read an unquoted folder name as a number, such as `1.10` as `1.1`. Earlier releases used the changed spelling. Using the
+    // written one now would silently switch an existing installation to an empty folder, so refuse such names.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some((written, number)) = values.spellings(key) {
             bail!(

@@ -17,13 +17,14 @@ pub(crate) type Task = Box<dyn FnOnce(&mut Lifecycle) + Send>;
 pub(crate) struct Contribution {
     /// Routes for users, on the public port.
     pub(crate) public: App,
-    /// Only the query API, which the tools of `/mcp` call.
+    /// The routes of the query API alone, without the other public routes. The MCP tools at `/mcp` call them.
     pub(crate) queries: Option<App>,
     /// The routes that report refused pushes, which the tools of `/mcp` also call.
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: App,
-    /// The delete API and the admin API, which are served like `operators`. If tokens are required, they are also on the public port.
+    /// The routes of the delete API and the admin API. They are on the same port as the field `operators`. If tokens are required, they are
+    /// also on the public port.
     pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
     pub(crate) members: App,
@@ -50,7 +51,7 @@ impl Contribution {
         })
     }
 
-    /// Adds a callback that registers its own stage in the lifecycle of the process.
+    /// Adds a callback that runs at startup, and registers its own tasks with the supervisor of the process.
     pub(crate) fn on_start(mut self, start: impl FnOnce(&mut Lifecycle) + Send + 'static) -> Self {
         self.tasks.push(Box::new(start));
         self

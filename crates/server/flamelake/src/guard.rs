@@ -1,4 +1,4 @@
-//! Builds the guard of the public port and the admin port from the settings for tokens and single sign-on.
+//! Builds the authentication and permission check of the public port and the admin port, from the settings for tokens and single sign-on.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::reload::Reloader;
 use crate::sign_on;
 use crate::wiring::BuiltRoles;
 
-/// Returns the guard, and the routes of single sign-on if it is enabled.
+/// Returns the check that authenticates and authorises requests, and the routes of single sign-on if that is enabled.
 pub(crate) fn open(
     process: &Process,
     system: &BuiltRoles,

@@ -33,7 +33,8 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         roles: roles.to_vec(),
         address: address(settings)?,
         zone: settings.ring.instance_zone.clone(),
-        // With its log on a disk, an ingester accepts pushes while the bucket is down, when it could not commit a mark.
+        // A mark is a catalog entry which tells queriers that this ingester holds rows of a tenant. An ingester with its log on a disk
+        // writes none. It must accept pushes while the bucket is down, and could not write a mark then.
         opens_marks: roles.has(Role::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
         reads_format: Some(flamelake_catalog::FORMAT_MAX),

@@ -17,7 +17,7 @@ const UNKNOWN_BYTES: u64 = 4 << 30;
 const KERNEL_RESERVE_DIVISOR: u64 = 16;
 /// The denominator of all shares.
 const PARTS: u64 = 64;
-/// Up to this much of the memory limit, caches get a smaller share, because requests and merges need most of it. Caches get more of the
+/// Caches get a small share of the memory up to this size, because requests and merges need most of it. They get a larger share of any
 /// memory above it.
 const BASE_BYTES: u64 = 1 << 30;
 
@@ -29,17 +29,20 @@ struct DerivedLimit {
 }
 
 enum Share {
-    /// A size: its share of the limit in 64ths, with and without an ingester in the process, and its maximum in bytes (0 = no maximum).
+    /// A limit in bytes. The array has its share of `memory.limit` in 64ths, first with and then without an ingester in the process. The
+    /// second field is its maximum in bytes (0 = no maximum).
     Bytes([u64; 2], u64),
-    /// A cache size: its share in 64ths of the memory up to [`BASE_BYTES`], and of the memory above that. Each is given with and without an
-    /// ingester.
+    /// The size of a cache. The first array has its share of the memory up to [`BASE_BYTES`], and the second its share of the memory above
+    /// that. Shares are in 64ths, first with and then without an ingester in the process.
     Growing([u64; 2], [u64; 2]),
-    /// A count: the bytes of the limit that each item needs, and the maximum number of items.
+    /// A limit on a number of items. It is `memory.limit` divided by the first field, and at most the second field.
     Count(u64, u64),
 }
 
-/// The limits that divide the budget. Requests are refused when the rest of the process needs their share, so only the other shares must
-/// add up to less than the budget. Limits whose memory is already counted in one of these are in [`WITHIN_OTHERS`].
+/// The limits among which `memory.limit` is divided. The share for request bodies may overlap the others, because requests are refused when
+/// the process is short of memory. The other shares must add up to less than the whole.
+///
+/// Limits whose memory is already counted in one of these are in [`WITHIN_OTHERS`].
 const SHARES: [DerivedLimit; 7] = [
     bytes("server.request-bodies-bytes-max", [16, 16], 0, |to, max| to.request_bodies_bytes_max = ByteSize(max)),
     bytes("ingester.head-bytes-max", [16, 16], 0, |to, max| to.ingester.head_bytes_max = ByteSize(max)),
@@ -58,8 +61,8 @@ const SHARES: [DerivedLimit; 7] = [
 ];
 
 const WITHIN_OTHERS: [DerivedLimit; 7] = [
-    // This memory is part of the head's share. At the maximum, the same rows take several GiB in the write-ahead log, which a restart must
-    // read.
+    // This memory is part of `ingester.head-bytes-max`. At the maximum of 512 MiB, the same rows take several GiB in the write-ahead log,
+    // which a restart must read.
     bytes("ingester.flush-bytes", [2, 2], 512 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
     // This limit is the size of the uploaded file, which is in memory during its conversion. Its sections may decompress to more.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
@@ -106,7 +109,8 @@ impl Share {
     }
 }
 
-/// The share of `catalog.cache-bytes-max`. Every role reads catalogs, so they get part of the shares of the roles that run elsewhere.
+/// Returns the share of the memory for `catalog.cache-bytes-max`. It is larger if the compactor or the store-gateway does not run in this
+/// process, because their memory is then free.
 fn catalog_share(runs: impl Fn(Role) -> bool) -> Share {
     let elsewhere = [Role::Compactor, Role::StoreGateway].into_iter().filter(|role| !runs(*role)).count() as u64;
     Share::Bytes([2 + 6 * elsewhere; 2], 2 << 30)
@@ -133,7 +137,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     let limit = settings.memory_limit.0;
     // Query results have no key of their own, so their limit follows the memory budget.
     flamelake_runtime::memory::set_limit(limit);
-    // Without an ingester's recent rows, there is more memory for the rest. An invalid target is refused elsewhere.
+    // A process without an ingester has more memory for its other roles. Ignore an invalid `target` here, because another check refuses it.
     let roles = Roles::parse(&settings.target, true);
     let runs = |role: Role| roles.as_ref().is_ok_and(|roles| roles.has(role));
     let has_ingester = runs(Role::Ingester);
@@ -148,7 +152,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
         settings.limits.ingestion_rate_mb = 0.0;
     }
     for bound in SHARES.iter().chain(&WITHIN_OTHERS) {
-        // For compatibility, an explicit 0 for the head also selects its share.
+        // For compatibility, `ingester.head-bytes-max=0` also selects the derived value.
         let is_head = bound.key == "ingester.head-bytes-max" && settings.ingester.head_bytes_max.0 == 0;
         if is_head || !values.is_given(bound.key) {
             (bound.set)(settings, bound.share.of(limit, has_ingester));

@@ -278,7 +278,7 @@ impl Offline {
             missing == 0,
             "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
         );
-        ensure!(kept.is_empty(), "{} blocks are kept: see docs/runbooks/compactor.md#flamelakeblockskept", kept.len());
+        ensure!(kept.is_empty(), "{} blocks are kept in the bucket but are not in the catalog, so queries do not read them: see docs/runbooks/compactor.md#flamelakeblockskept", kept.len());
         Ok(())
     }
 
@@ -373,7 +373,7 @@ impl Offline {
     }
 }
 
-/// Watermarks by tenant and log.
+/// The last segment whose rows are stored in blocks, by tenant and write-ahead log.
 type Watermarks = BTreeMap<(TenantId, String), u64>;
 
 async fn bytes_of(epoch: &OldEpoch) -> String {

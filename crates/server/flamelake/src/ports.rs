@@ -61,7 +61,8 @@ impl Ports {
         let Process { settings, tls, clock, registry, .. } = process;
         let metrics = ServerMetrics::register(registry, Arc::clone(clock)).with_exemplars(admin.exemplars.clone());
         let pool = || metrics.request_pool(settings.request_bodies_bytes_max.as_usize(), memory::pressure(settings));
-        // All ports share one memory pool. If the operator has set the key, it applies to each port separately.
+        // By default, all ports share one memory limit for requests. If the operator has set `server.request-bodies-bytes-max`, each port
+        // gets that limit separately.
         let is_for_each_port = values.is_given("server.request-bodies-bytes-max");
         let shared_pool = pool();
         let base = config(process)?;
@@ -123,7 +124,8 @@ impl Ports {
         let (public, operators) = if settings.admin_listen_port == 0 {
             (public.merge(operators).plain(guarded), App::new())
         } else {
-            // If tokens are required, also serve the guarded routes on the public port, where the token's rights protect them.
+            // If tokens are required, also serve the delete API and the admin API on the public port, where the token's rights protect
+            // them.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
             (public.plain(own), for_clients().plain(flamelake_web::admin_root()).merge(operators).plain(guarded))
         };

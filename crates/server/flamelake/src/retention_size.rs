@@ -9,15 +9,16 @@ use crate::config::ServerSettings;
 
 /// The write-ahead log gets `1 / LOG_SHARE` of `compactor.retention-size`.
 const LOG_SHARE: u64 = 32;
-/// The minimum size of the write-ahead log, because a smaller log fills up during a flush. It is capped at `1 / SMALL_LOG_SHARE` of the
-/// total size.
+/// The minimum size limit of the write-ahead log, because a smaller log fills up during a flush. This minimum never exceeds `1 /
+/// SMALL_LOG_SHARE` of `compactor.retention-size`.
 const SMALL_LOG_BYTES: u64 = 64 << 20;
 const SMALL_LOG_SHARE: u64 = 6;
 /// During a flush, the rows of the log are stored twice.
 const LOG_COPIES: u64 = 2;
 /// The minimum number of files into which the write-ahead log is divided, because it frees space only in whole files.
 const LOG_FILES: u64 = 8;
-/// The share of a disk, in percent, above which the reserve and a merge no longer fit beside the data.
+/// A warning is shown if `compactor.retention-size` exceeds this percentage of the disk. The rest of the disk must stay free as a reserve
+/// and for merging blocks.
 const DISK_PERCENT_MAX: u64 = 85;
 
 /// Lowers the size limits of the write-ahead log to fit `compactor.retention-size`, unless the operator has set them.

@@ -29,7 +29,7 @@ pub(crate) struct Takeover {
     /// The current location of logs and all earlier ones.
     pub(crate) logs: Arc<dyn LogStore>,
     pub(crate) ownership: Arc<Ownership>,
-    /// The disk of this server's log, unless the log is in the storage.
+    /// The folder of this server's write-ahead log. `None` if the log is in the same folder or bucket as the blocks.
     own_disk: Option<LogDisk>,
     has_earlier_disks: bool,
 }
@@ -83,9 +83,10 @@ impl Takeover {
 
     /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.
     pub(crate) async fn complete(self, ingester: &Ingester, name: &str) -> anyhow::Result<()> {
-        // If another server claimed the bucket before this server's log existed, it has not sealed that log, so check the claim again.
+        // A server that takes over the bucket closes all logs that exist at that time. If that happened before this server's log existed,
+        // this server would not notice. So check again that it still owns the bucket.
         self.ownership.confirm().await?;
-        ingester.take_over_other_logs(name).await.context("take over the logs of an earlier ring.instance-id")?;
+        ingester.take_over_other_logs(name).await.context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
         if self.has_earlier_disks {
             match ingester.flush(None).await {
                 Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,

@@ -26,7 +26,7 @@ pub(crate) struct SampleFilterInput {
     /// The call path to select, as function names that start at the root of the stack.
     pub(crate) call_site: Vec<String>,
     pub(crate) go_pgo: Option<GoPgo>,
-    /// The stack filter, in its text syntax.
+    /// The filter that keeps or rewrites call stacks, as unparsed text such as `focus=…`.
     pub(crate) stacks: String,
     /// The names of the labels to write on the samples of an exported pprof file.
     pub(crate) labels: Vec<String>,
@@ -44,7 +44,7 @@ impl SampleFilterInput {
     /// Validates the filter and parses its ids.
     pub(crate) fn check(&self) -> Result<SampleFilter, StatusError> {
         if self.call_site.len() > CALL_SITE_MAX {
-            return Err(StatusError::invalid_argument(format!("the call site has more than {CALL_SITE_MAX} frames")));
+            return Err(StatusError::invalid_argument(format!("call_site exceeds the limit of {CALL_SITE_MAX} stack frames: select a shorter call path")));
         }
         let stacks = StackFilter { labels: self.labels.clone(), ..StackFilter::parse(&self.stacks)? };
         Ok(SampleFilter {
@@ -60,8 +60,8 @@ impl SampleFilterInput {
     }
 }
 
-/// Fails if the selector compares `span_id` or `trace_id` with a malformed id. Call it only after a query has found nothing, because a
-/// series may have an ordinary label of that name with any value.
+/// Fails if the selector compares `span_id` or `trace_id` with a malformed id. A series may also have an ordinary label of that name, for
+/// which any value is valid. So call this only after a query has found nothing.
 pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError> {
     use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
     if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {

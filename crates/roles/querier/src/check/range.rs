@@ -30,8 +30,10 @@ impl Now {
     }
 }
 
-/// Returns the range to read, clamped to the look-back limit and widened to whole hours where data is stored as hourly sums. If the range
-/// is shortened, a notice is recorded for the client. Returns `None` if the whole range is older than the look-back limit.
+/// Returns the time range to read. The start is moved forward to the look-back limit, which is the maximum age of readable data. Where old
+/// profiles are stored as one sum per hour, the range is widened to whole hours.
+///
+/// If the range is shortened, a notice is recorded for the client. Returns `None` if the whole range is older than the look-back limit.
 pub(crate) fn check(
     start: TimestampMs,
     end: TimestampMs,
@@ -47,7 +49,7 @@ pub(crate) fn check(
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;
     let (start, end) = sums.widen(range.start().0, range.end().0);
-    // If the look-back limit has moved the start, do not widen it again, because that would reveal older data.
+    // If the start was moved forward to the oldest readable time, do not round it down to a whole hour. That would reveal older data.
     let start = if range.start() == asked.start() { TimestampMs(start) } else { range.start() };
     Ok(TimeRange::new(start, TimestampMs(end)).ok())
 }

@@ -1,4 +1,4 @@
-//! Reads one side of a comparison, which can have several ranges.
+//! Reads the baseline or the candidate of a comparison. Each can have several time ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,38 +31,38 @@ use crate::service::Caller;
 /// memory reads one at a time.
 const ROWS_AT_ONCE: usize = 6;
 
-/// One side of a comparison, and the queries that read it.
+/// Reads the baseline or the candidate of a comparison, and holds what has been read so far.
 pub(super) struct SideReader<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) selector: Selector,
-    /// The IDs of the profile types in the last time range of this side.
+    /// The IDs of the profile types in the last time range that was read.
     pub(super) profile_types: Vec<String>,
     /// The unit of the stored values.
     pub(super) unit: String,
-    /// The rate or average of this side, or `None` if it has no profiles.
+    /// The rate or average of the selected profiles, or `None` if the selection has no profiles.
     pub(super) reading: Option<Reading>,
     pub(super) notes: Vec<Note>,
     selection: ResolvedSelection<'a>,
-    /// The weighted sum of this side's profiles, before any filter on samples.
+    /// The weighted sum of the selected profiles, before any filter on samples.
     value: f64,
-    /// Whether a stack filter, or a selector on span or trace ids, keeps only some samples of the profiles.
+    /// Whether only some samples of each profile are selected, by a stack filter or by a selector on span or trace ids.
     is_part: bool,
     /// Whether a stack filter drops some samples.
     drops_stacks: bool,
     processes: BTreeMap<u64, ProcessCost>,
     /// When the first and the last profile of each process began.
     process_times: BTreeMap<u64, (i64, i64)>,
-    /// The periods that have profiles. Each has the start times of its first and last profile, and the milliseconds that its profiles
-    /// represent.
+    /// The periods that have profiles, each as `(start of the first profile, start of the last profile, duration that they represent)`. All
+    /// are in milliseconds.
     spans: Vec<(i64, i64, i64)>,
     /// The memory charge for the complete call trees of this side.
     charge: Charge,
 }
 
 impl<'a> SideReader<'a> {
-    /// Reads when each process pushed profiles in the time ranges of one side. A range that is older than the look-back limit is skipped,
-    /// with a note.
+    /// Reads when each process pushed profiles in the time ranges of the baseline or the candidate. A range that is older than the
+    /// look-back limit is skipped, with a note.
     pub(super) async fn read_coverage(
         querier: &'a Querier,
         caller: &'a Caller,
@@ -99,8 +99,8 @@ impl<'a> SideReader<'a> {
                 side.selection.reweigh(|_| 1.0);
                 side.value = total.sum as f64;
             }
-            // Drop the note about partial coverage. A version seldom runs for the whole range, and each side's rate already refers to the
-            // time in which it ran.
+            // Drop the note that profiles cover only part of the range. A version seldom runs for the whole range, and its rate already
+            // refers to the time in which it ran.
             side.notes = notes.into_iter().filter(|note| note.kind != "partial_coverage").collect();
             side.unit = unit;
             side.reading = Some(total).filter(|total| total.profiles > 0);
@@ -126,12 +126,13 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // Weight each range in the same way as `join_reports`, so that the trees add up to the joined total.
+        // Weight each time range as `join_reports` does, so that the call trees add up to the total that it computes over all ranges.
         let weight = if total.measure == Measure::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);
         self.value += total.value * weight;
-        // The coverage query has the totals of whole profiles, but a stack filter or a selector on spans keeps only a part of each.
+        // The totals that were just read are those of whole profiles. A stack filter or a selector on spans keeps only a part of each
+        // profile.
         let names_ids = self.selector.matchers().iter().any(|matcher| IdMatcher::new(matcher).is_some());
         self.drops_stacks = query.filter.drops_stacks();
         self.is_part = names_ids || self.drops_stacks;
@@ -170,8 +171,8 @@ impl<'a> SideReader<'a> {
         }
     }
 
-    /// Reads the complete call trees of this side, each with its weight. Also returns the side's totals and processes from the coverage
-    /// query.
+    /// Reads the complete call trees of the baseline or the candidate, each with its weight. Also returns the totals and processes that
+    /// `read_coverage` has found.
     pub(super) async fn read_whole(&mut self) -> Result<(Observations, Vec<(TreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side = Observations { reading: self.reading.clone(), processes, ..Observations::default() };
@@ -198,7 +199,8 @@ impl<'a> SideReader<'a> {
         run_blocking(move || OwnCode::from_names(table.names())).await
     }
 
-    /// Reads the lines of a function in the stacks that also pass `focus`, which is the text of a filter.
+    /// Reads the cost of each source line of `function`. `focus` is the text of an additional stack filter; only the stacks that pass it
+    /// count.
     pub(super) async fn read_lines(&self, function: &str, focus: &str) -> Result<Vec<LineRow>, StatusError> {
         let focus = StackFilter::parse(focus)?;
         let by_position = self.selection.refilter(|filter| {
@@ -212,7 +214,7 @@ impl<'a> SideReader<'a> {
         Ok(lines)
     }
 
-    /// Splits this side into slices of time, and adds one row per slice to the comparison table.
+    /// Splits the time of the baseline or the candidate into slices, and adds one row per slice to the comparison table.
     pub(super) async fn read_slices(&mut self, table: Table, row: Row) -> Result<Table, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
@@ -244,8 +246,8 @@ impl<'a> SideReader<'a> {
         self.add_rows(table, row, &rows).await
     }
 
-    /// Adds rows to the comparison table. Each entry of `rows` has a selection, and the milliseconds for which its processes ran. The rows
-    /// are not weighted, because noise depends on the actual number of samples.
+    /// Adds rows to the comparison table. Each entry of `rows` has the profiles to read, and the milliseconds for which their processes
+    /// ran. The values are not scaled by profile weights, because the noise estimate needs the actual number of samples.
     async fn add_rows(
         &mut self,
         mut table: Table,

@@ -1,10 +1,10 @@
-//! Cuts the time of one side of a comparison into slices.
+//! Cuts the time range of a comparison's baseline or candidate into slices.
 
 use flamelake_analysis::compare::SLICES_MAX;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
-/// Returns the inclusive time ranges of the slices that have profiles. It uses the shortest round step that gives at most [`SLICES_MAX`]
-/// such slices. Round steps can be answered from the precomputed sums in blocks.
+/// Returns the inclusive time ranges of the slices that have profiles. The slice length is the shortest round duration, such as one hour,
+/// that gives at most [`SLICES_MAX`] such slices. Slices of round length can be answered from the precomputed sums in blocks.
 ///
 /// `spans` are the periods that have profiles. The gaps between them do not count, so that short benchmark runs on different days still get
 /// one slice per profile.

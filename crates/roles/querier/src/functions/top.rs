@@ -29,7 +29,8 @@ pub(crate) struct TopFunctions {
     pub(crate) totals: Vec<FunctionTotals>,
     /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
-    /// The milliseconds to add to the time of each point. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
+    /// The milliseconds to add to the time of each point. It is 1 if the range has hourly sums, because the points are then read 1 ms
+    /// early, and otherwise 0. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
     pub(crate) shift_ms: i64,
 }
 

@@ -12,7 +12,8 @@ const HALF_LIFE: Duration = Duration::from_secs(60);
 /// A block with more recent queries than this is popular, and may be read by further store-gateways. The threshold is above what loading
 /// one web page needs, because each copy of a block costs memory and bucket requests.
 const POPULAR_ABOVE: u32 = 16;
-/// A popular block is sent to another store-gateway only if its owner has at least this multiple of that store-gateway's work.
+/// A frequently queried block is normally read by the store-gateway that the ring assigns to it. Another one takes over only if the first
+/// has recently read at least this many times as many rows.
 const IMBALANCE: u64 = 2;
 /// The fixed cost of querying a block, expressed as a number of rows.
 const BLOCK_WORK: u64 = 1000;
@@ -20,7 +21,8 @@ const BLOCK_WORK: u64 = 1000;
 const BLOCKS_MAX: usize = 32_768;
 /// How long a silent store-gateway is the last choice, so that not every query waits for it.
 const AVOID_FOR: Duration = Duration::from_secs(5);
-/// A slow call may be repeated elsewhere once in this time, and [`REPEATS_SAVED_MAX`] unused repeats can accumulate.
+/// A slow call may be duplicated to another store-gateway once per this interval. Up to [`REPEATS_SAVED_MAX`] unused duplicates can be
+/// saved for later.
 const REPEAT_EVERY: Duration = Duration::from_secs(15);
 const REPEATS_SAVED_MAX: u32 = 4;
 
@@ -28,7 +30,7 @@ const REPEATS_SAVED_MAX: u32 = 4;
 #[derive(Debug)]
 struct BlockUse {
     queries: u32,
-    /// The rows that the most recent query read from this block, plus the fixed cost.
+    /// The rows that the most recent query read from this block, plus `BLOCK_WORK` for the fixed cost of querying a block.
     work: u64,
 }
 
@@ -39,7 +41,7 @@ pub(super) struct Traffic {
     work_by_gateway: BTreeMap<String, u64>,
     silent_until: BTreeMap<String, Duration>,
     halved_at: Duration,
-    /// The time at which the allowance for repeating slow calls is full again.
+    /// Slow calls are duplicated to other store-gateways at a limited rate. This is the time at which the rate limiter is full again.
     repeats_restored_at: Duration,
 }
 
@@ -48,8 +50,9 @@ impl Traffic {
         Self { halved_at: now, ..Self::default() }
     }
 
-    /// Chooses a store-gateway for a block, and returns it with the expected work. The first candidate is the block's owner. The work is
-    /// recorded immediately, so that concurrent queries spread over the candidates.
+    /// Chooses a store-gateway for a block, and returns it with the expected number of rows to read. The first candidate is the one that
+    /// the ring assigns to the block. The rows are added to the chosen store-gateway's load immediately, so that concurrent queries spread
+    /// over the candidates.
     pub(super) fn assign<T: ?Sized>(
         &mut self,
         block: &str,
@@ -73,7 +76,8 @@ impl Traffic {
         Some((chosen.clone(), used.work))
     }
 
-    /// Replaces the expected work of a call with the work that its answer reports.
+    /// Corrects the recorded load of a store-gateway after a call: replaces the expected number of rows with the number that its answer
+    /// reports.
     pub(super) fn record_answer(&mut self, gateway: &str, blocks: &[String], expected_work: u64, stats: &QueryStats) {
         let count = blocks.len().max(1) as u64;
         let work = stats.samples.saturating_add(stats.profiles).saturating_add(count * BLOCK_WORK);
@@ -91,7 +95,7 @@ impl Traffic {
         self.silent_until.insert(gateway.to_owned(), now + AVOID_FOR).is_none_or(|until| now >= until)
     }
 
-    /// Uses up one repeat from the allowance for sending slow calls to another store-gateway. Returns false if the allowance is empty.
+    /// Asks the rate limiter for permission to duplicate one slow call to another store-gateway. Returns false if the limit is reached.
     pub(super) fn try_repeat(&mut self, now: Duration) -> bool {
         let restored_at = self.repeats_restored_at.max(now) + REPEAT_EVERY;
         let is_allowed = restored_at <= now + REPEAT_EVERY * REPEATS_SAVED_MAX;
@@ -101,7 +105,8 @@ impl Traffic {
         is_allowed
     }
 
-    /// Gives one repeat back to the allowance. Call it if the repeated call was faster than the original, so that its work was not wasted.
+    /// Returns one permission to the rate limiter for duplicating slow calls. Call it if the duplicate answered before the original call,
+    /// because it was then worth its cost.
     pub(super) fn refund_repeat(&mut self) {
         self.repeats_restored_at = self.repeats_restored_at.saturating_sub(REPEAT_EVERY);
     }

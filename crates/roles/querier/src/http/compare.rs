@@ -20,7 +20,7 @@ const BODY_BYTES_MAX: usize = 256 * 1024;
 /// The largest `limit` that a request may set, without and with `all_functions`.
 const LIMIT_MAX: usize = 1_000;
 const LIMIT_OF_ALL_MAX: usize = 100_000;
-/// The maximum number of ranges per side.
+/// The maximum number of time ranges in the baseline, and also in the candidate.
 const RANGES_MAX: usize = 400;
 
 /// The format of the response.
@@ -111,7 +111,7 @@ fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError
     Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
 }
 
-/// Builds one query input per range. `name` identifies the side in error messages.
+/// Builds one query input per time range of the baseline or the candidate. `name` says which of the two it is, for error messages.
 fn list_inputs(
     request: &CompareRequest,
     side: &SideRequest,

@@ -24,7 +24,7 @@ use crate::service::Caller;
 
 /// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
-/// The default number of functions, followed by the maximum without and with shares.
+/// The default number of functions in a response. The next two constants are the maximum, without and with the parameter `shares`.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const LIMIT_MAX_SHARES: usize = 200;
@@ -75,7 +75,7 @@ fn name(params: &FunctionSearchParameters) -> Result<NameInput, StatusError> {
     }
 }
 
-/// The totals and function values from which shares are computed, by service.
+/// The total cost of each service and the costs of its functions, from which each function's share of the total is computed.
 struct Shares {
     grid: Grid,
     totals: HashMap<String, Vec<i64>>,

@@ -87,7 +87,7 @@ impl Axis {
             return Ok(());
         }
         Err(StatusError::resource_exhausted(format!(
-            "the answer has more than {BARS_MAX} bars: shorten the range or group by a label with fewer values"
+            "the answer has more than {BARS_MAX} bars in its timelines, which is the limit: shorten the range or group by a label with fewer values"
         )))
     }
 

@@ -10,17 +10,17 @@ use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::source::{KindProfiles, Measurement};
 
-/// A lead names a pod if that pod has at least this share of the cost during a deviation.
+/// The description of an unusual rise names a pod if that pod has at least this share of the cost during the rise.
 const POD_SHARE_MIN: f64 = 0.7;
-/// A lead names a function if that function accounts for more than this share of an increase.
+/// The description of an increase names a function if that function accounts for more than this share of the increase.
 const FUNCTION_SHARE_MIN: f64 = 0.25;
 /// A release is reported if its cost per process is at least this multiple of the previous release's.
 const RELEASE_FACTOR_MIN: f64 = 1.15;
-/// The maximum number of leads about functions that wait.
+/// The maximum number of functions that an overview points out for their waiting time.
 const WAITS_MAX: usize = 2;
 
-/// Finds the function whose cost has grown most from the first side to the second, if it explains enough of the total growth. `scale`
-/// returns the factor by which the costs of a side are multiplied.
+/// Finds the function whose cost has grown most from the first measurement to the second, if it accounts for enough of the total growth.
+/// `scale` returns the factor by which the costs of a measurement are multiplied.
 fn find_grown(sides: [&Measurement; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
     let [before, after] = sides;
     let totals = sides.map(|side| side.totals.total());
@@ -42,8 +42,8 @@ fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Desti
     Lead { kind: kind.to_owned(), text: format!("{text}, most of all in {function}."), place: place.clone(), to }
 }
 
-/// Describes the steady growth of a state, such as memory in use, or else the largest rise above the usual level. `usual` selects the
-/// profiles from which the usual level was computed.
+/// Describes the steady growth of a value such as memory in use. Without such growth, it describes the largest rise above the typical
+/// value. `usual` selects the profiles from which the typical value was computed.
 pub(super) async fn explain_change(
     source: &KindProfiles<'_>,
     usual: &KindProfiles<'_>,
@@ -64,7 +64,7 @@ pub(super) async fn explain_change(
 
     let Some(level) = overview.usual else { return Ok(None) };
     let Some(deviation) = deviations.iter().find(|deviation| deviation.value > level) else { return Ok(None) };
-    // Start one step early, because the profile that covers the start of the deviation began before it.
+    // Start one step of the series early, because the profile in which the rise began has an earlier timestamp.
     let mut window = source.within(deviation.from_ms - overview.step_ms, deviation.until_ms);
     let during = window.measure(pod_label).await?;
     let before = usual.measure(None).await?;
@@ -108,8 +108,8 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
             waits.push((is_in_requests, waiting, Lead { kind: "waiting".to_owned(), text, place: place.clone(), to }));
         }
     }
-    // Waits within requests sort first. In Go they come from the block profile, which shows the line that waits, whereas the mutex profile
-    // shows the line that unlocks.
+    // Sort the waits within requests first. In Go they come from the block profile, which shows the line that waits. The mutex profile is
+    // less useful, because it shows the line that unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
     let mut leads = Vec::<Lead>::new();
     for (_, _, lead) in waits {
@@ -120,8 +120,8 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
     leads
 }
 
-/// Returns a lead if the newest version of the service began within the range, and costs clearly more per process than the previous
-/// version.
+/// Returns a sentence for the overview if the newest version of the service began within the range, and costs clearly more per process than
+/// the previous version.
 pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lead>, StatusError> {
     let Some(label) = source.find_label(Meaning::list_names(&[Meaning::Version])) else { return Ok(None) };
     let mut versions = source.read_groups(label).await?;

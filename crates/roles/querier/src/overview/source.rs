@@ -35,9 +35,10 @@ pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) kind: Kind,
-    /// One selection per stored profile type of this kind. [`Self::selections`] adds the matchers and the range of `selection` to each.
+    /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] adds the matchers and the range
+    /// of the field `selection` to each.
     typed: Vec<Selection>,
-    /// The request's selection, without a type and without the matchers on `absent_labels`.
+    /// The label matchers and time range of the request. It has no profile type, and no matchers on the labels in `absent_labels`.
     selection: Selection,
     stacks: String,
     label_names: BTreeSet<String>,
@@ -48,7 +49,7 @@ pub(super) struct KindProfiles<'a> {
 /// The totals and the costliest functions of one kind of measurement.
 pub(super) struct Measurement {
     pub(super) totals: Totals,
-    /// The functions of the service's own code, costliest first. If there is no own code, all functions are ranked.
+    /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
     pub(super) functions: Vec<PlacedFunction>,
     /// The text of the stack filter that was applied. Empty if all stacks count.
     pub(super) stacks: String,
@@ -231,7 +232,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Like [`Self::measure`], but ignores idle threads in profiles that include them, such as wall-clock profiles. It keeps the stacks
-    /// that serve requests or, if no stack does, the stacks with own code.
+    /// that serve requests. Without such stacks, it keeps the stacks that contain the user's own code, as opposed to libraries.
     pub(super) async fn measure_without_idle_threads(
         &self,
         group_by: Option<&str>,
@@ -255,8 +256,8 @@ impl<'a> KindProfiles<'a> {
         .await
     }
 
-    /// Ranks the functions of own code by their unweighted sums. This is for the samples of a single trace or span, which have no
-    /// meaningful rate.
+    /// Ranks the functions of the user's own code, as opposed to libraries, by the plain sums of their samples. This is for a single trace
+    /// or span, which has no meaningful rate.
     pub(super) async fn sum_functions(&self, total: &Reading) -> Result<Vec<PlacedFunction>, StatusError> {
         let all =
             ResolvedSelection::unweighted(self.querier, self.caller, &self.selections(), &SampleFilter::default());
@@ -274,7 +275,8 @@ impl<'a> KindProfiles<'a> {
         Ok(groups_of(&totals, label))
     }
 
-    /// Resolves the weights of the profiles and reads their totals. The caller must keep the charges for as long as it keeps the totals.
+    /// Determines how much each profile counts towards a rate or average, and reads the totals. The caller must keep the returned memory
+    /// reservations for as long as it keeps the totals.
     async fn read_totals(
         &self,
         group_by: Option<&str>,

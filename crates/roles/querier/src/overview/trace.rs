@@ -25,7 +25,7 @@ use crate::service::Caller;
 const PARTS_MAX: usize = 24;
 const FUNCTIONS_MAX: usize = 3;
 const SERVICES_MAX: usize = 8;
-/// The margin before and after a request's profiles, within which other profiles count as concurrent with the request.
+/// Profiles within this many milliseconds before or after the profiles of a traced request count as concurrent with that request.
 const MOMENT_MS: i64 = 30 * SECOND_MS;
 
 const NOT_FOUND: &str = "No sample in the range has this id. Most profilers label a request only while it runs on a CPU, so it \
@@ -155,8 +155,8 @@ impl Querier {
         Ok(dots)
     }
 
-    /// Chooses the services in which a request without samples may have waited: all selected services if there are few, or else those with
-    /// the most waiting time.
+    /// Chooses the services in which a traced request may have waited, if no sample has its id. These are all selected services if there
+    /// are few, or else those with the most waiting time.
     async fn list_waiting_services(
         &self,
         caller: &Caller,

@@ -19,8 +19,8 @@ use crate::merge::run_blocking;
 const LISTS_CONCURRENT: usize = 16;
 
 impl Plan {
-    /// Reads the partition lists of summarised blocks, if the query needs them. Refuses the plan if it covers more rows than `samples_max`;
-    /// 0 = no limit.
+    /// Reads the lists of partitions of those blocks for which the catalog has only a summary, if the query needs them. Refuses the plan if
+    /// it covers more rows than `samples_max`; 0 = no limit.
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
@@ -32,8 +32,8 @@ impl Plan {
         self.check_size(samples_max)
     }
 
-    /// Adds the matching rows of the summarised blocks to the estimate, and stops once the limit is exceeded. It reads nothing if even all
-    /// rows of these blocks would be within the limit.
+    /// Completes the estimate of matching rows with the blocks for which the catalog has only a summary. It stops once `samples_max` is
+    /// exceeded, and reads nothing if even all rows of these blocks would be within that limit.
     async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
         let filter = BlockFilter::new(query);
         let tenant = &self.ingesters.tenant;
@@ -57,8 +57,8 @@ impl Plan {
         self.rows = rows.round() as u64;
     }
 
-    /// Answers a query for services or profile types from the partition lists of the summarised blocks. It then removes these blocks from
-    /// the request to the store-gateways.
+    /// Answers a query for services or profile types for the blocks for which the catalog has only a summary, by reading their lists of
+    /// partitions. It then removes these blocks from the request to the store-gateways.
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,
@@ -96,8 +96,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Groups the summarised blocks so that only one partition list per group must be read. The blocks of a group have the same services,
-    /// and are entirely within the range.
+    /// Groups the blocks for which the catalog has only a summary, so that only one list of partitions per group must be read. Blocks share
+    /// a group if they have the same services and are entirely within the query's range.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
         let mut inside: BTreeMap<&str, Vec<Ulid>> = BTreeMap::new();
         let mut cut = Vec::new();

@@ -152,7 +152,7 @@ async fn load_function_series(
     range: TimeRange,
     labels: LabelProjection,
 ) -> Result<Vec<RangeSeries>, StatusError> {
-    // Loading reads one extra bucket before the range. Several short buckets keep that overhead small.
+    // Loading reads one extra time bucket before the range. Dividing the range into several short buckets keeps that extra time short.
     let start = range.start().0;
     let end = range.end().0;
     let bucket_ms = (end - start) / BUCKETS + 1;

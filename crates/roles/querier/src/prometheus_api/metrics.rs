@@ -102,7 +102,8 @@ impl Metric {
 pub(crate) struct SelectedMetric {
     pub(crate) metric: Metric,
     pub(crate) selector: Selector,
-    /// The matchers on the function name. For a metric of functions, at least one of them uses `=` or `=~` and so narrows the search.
+    /// The matchers on the function name. If the metric has one series per function, at least one matcher uses `=` or `=~`, so that not all
+    /// functions are read.
     pub(crate) function: Vec<Matcher>,
 }
 

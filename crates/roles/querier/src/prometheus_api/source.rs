@@ -39,7 +39,7 @@ pub(crate) struct ProfileSource<'a> {
 impl SeriesSource for ProfileSource<'_> {
     async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
         let mut all = Vec::new();
-        // Rates and states also read some time around the range.
+        // Rates and gauge-like values, such as memory in use, also need the profiles shortly before and after the range.
         let margin = rates::margin_ms(load).saturating_add(HOUR_MS);
         let mut has_sums = false;
         if let Some(range) = self.visible_range(load.after.saturating_sub(margin), load.until.saturating_add(margin)) {
@@ -71,8 +71,8 @@ impl<'a> ProfileSource<'a> {
         self.warnings.lock().insert(warning);
     }
 
-    /// Adds the series of one metric to `all`. How each profile type is read depends on whether it holds amounts or states, and on the
-    /// PromQL function that uses it.
+    /// Adds the series of one metric to `all`. How each profile type is read depends on the PromQL function that uses it. It also depends
+    /// on whether the type holds amounts, such as CPU time, or states, such as memory in use.
     async fn load_types(
         &self,
         selected: &SelectedMetric,
@@ -121,7 +121,7 @@ impl<'a> ProfileSource<'a> {
         check_samples(all.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
     }
 
-    /// Reads the stored values of one metric. `selected` replaces the matchers of `load`.
+    /// Reads the stored values of one metric. The series are chosen by `selected`; the matchers in `load` are ignored.
     pub(super) async fn load_metric(
         &self,
         selected: &SelectedMetric,
@@ -132,7 +132,8 @@ impl<'a> ProfileSource<'a> {
         self.read(selected, load, selection, &names).await
     }
 
-    /// Reads the buckets after the start of the selection. `names` has the stored and the exposed name of each label to group by.
+    /// Reads one value per series and time bucket, and drops the point at the start of the range. For each label to group by, `names` has
+    /// its name in storage and its name in PromQL.
     async fn read(
         &self,
         selected: &SelectedMetric,
@@ -169,8 +170,8 @@ impl<'a> ProfileSource<'a> {
         TimeRange::new(TimestampMs(start.max(oldest)), TimestampMs(end)).ok()
     }
 
-    /// Returns the profiles to read. The range starts one bucket early, because the first bucket of a grid is closed at both ends and has
-    /// to be discarded.
+    /// Returns the profiles to read. The range starts one time bucket early. The first bucket of a storage query includes both its start
+    /// and its end, unlike PromQL's, so it has to be discarded.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &LoadRequest) -> Option<Selection> {
@@ -189,8 +190,8 @@ impl<'a> ProfileSource<'a> {
         Some(selection_of(selected, range))
     }
 
-    /// Returns the stored and the exposed name of each label that distinguishes the series. `known` has stored names that a label query
-    /// may miss, because it does not see empty profiles.
+    /// Returns the labels that distinguish the series, each with its name in storage and its name in PromQL. `known` adds stored names that
+    /// a label query may miss, because such a query ignores profiles without samples.
     async fn group_by(
         &self,
         metric: Metric,
@@ -237,7 +238,7 @@ pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Selec
     Selection { profile_type, selector: selected.selector.clone(), range }
 }
 
-/// Converts one group to a series with its points after `first`.
+/// Converts one stored time series to a PromQL series. It keeps only the points after the time `first`.
 fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, first: TimestampMs) -> RangeSeries {
     let labels = names.iter().zip(part.group).filter_map(|((_, shown), value)| Some((shown, value?)));
     let points = part.points.into_iter().filter(|point| point.timestamp > first);

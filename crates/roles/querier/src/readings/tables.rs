@@ -68,7 +68,8 @@ impl<'a> TableReader<'a> {
         Self { checked, selection, unweighted, steps, is_of_spans, table: None }
     }
 
-    /// Reads the cost of the samples that pass the request's filters, for each group. Without such filters, it runs no query.
+    /// Reads the cost of the samples that pass the request's stack filter or its selection of spans, for each `group_by` group. If the
+    /// request has neither, it runs no query.
     pub(super) async fn read_kept_samples(&mut self, unit: &str) -> Result<(Samples, Vec<Charge>), StatusError> {
         let CheckedReadings { input, query, .. } = self.checked;
         if !self.is_of_spans && !query.filter.drops_stacks() {

@@ -77,10 +77,10 @@ impl Querier {
     ) -> Result<StoredSelections, StatusError> {
         let stored = self.stored_types(caller, selection).await?;
         let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
-        // Parsing drops the sixth part that an ID can have.
+        // A profile type ID has five parts separated by colons, and can have a sixth. Parsing and formatting it drops the sixth.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
-        // A type whose profiles are all empty is not listed, so check for its pushes directly. Otherwise a heap that was freed completely
-        // would be answered with allocations.
+        // A profile type whose profiles have no samples is not listed, so check for its pushes directly. Otherwise a request for memory in
+        // use, of a process that has freed all of it, would be answered with its allocations.
         if let Some(id) = missing_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
@@ -150,8 +150,8 @@ impl Querier {
         Ok(KindList { kinds, notes })
     }
 
-    /// Lists the profile types that count as states, like memory in use, only because their clients declared them as such. Label queries do
-    /// not return that declaration, so this reads the coverage of each candidate.
+    /// Lists the profile types that hold states, like memory in use, only because their clients declared so. Label queries do not return
+    /// that declaration, so this reads the pushes of each type that may have it.
     async fn declared_states(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
@@ -172,7 +172,8 @@ impl Querier {
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // Without a selector, the catalog can list types and services without reading any series. A third label would prevent that.
+        // Without a selector, the catalog alone can list profile types and services. Asking for the label `ESTIMATED` too would require
+        // reading series, so add it only if there is a selector.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED.to_owned()));
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;

@@ -143,8 +143,11 @@ impl Querier {
         self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
     }
 
-    /// Renders the heaviest nodes, up to the limit of the request. Nodes that tie at the threshold are all kept. It first tries to fetch
-    /// only those nodes, which `of_top_k` renders. If that is not possible, it fetches the whole tree, which `of_whole` renders.
+    /// Renders the heaviest nodes of the call tree, up to the request's node limit. Nodes with the same value as the lightest kept node are
+    /// kept too.
+    ///
+    /// It first tries to fetch only those nodes, which `of_top_k` renders. If that is not possible, it fetches the whole tree, which
+    /// `of_whole` renders.
     async fn draw<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -258,7 +261,8 @@ impl Querier {
     }
 }
 
-/// Turns a validated request into one side of a top-k search, with the weight 1. The side is empty if `checked` is `None`.
+/// Turns a validated request into the input for finding the heaviest nodes of one call tree, with the weight 1. The result is empty if
+/// `checked` is `None`.
 fn side(checked: &Option<CheckedTree>) -> WeightedSelections {
     checked.iter().map(|tree| (tree.selection.clone(), tree.filter.clone(), 1)).collect()
 }

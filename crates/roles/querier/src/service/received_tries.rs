@@ -1,7 +1,7 @@
-//! Keeps the call tries that other processes have sent, so that later queries get only values (docs/design/queries.md#between-processes).
+//! Caches the call tries that ingesters and store-gateways in other processes have sent (docs/design/queries.md#between-processes). A call
+//! trie is a tree of call paths without values. Once it is cached, later answers need to carry only the values.
 //!
-//! A call trie holds call paths but no values, and is used only if an answer refers to its hash. So an entry is never outdated, and
-//! deleting profiles does not require invalidating it.
+//! An entry is used only if an answer refers to its hash. So it is never outdated, and deleting profiles does not require invalidating it.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use flamelake_model::TenantId;
 use flamelake_model::top_k::{CallTrie, KnownTries, TreeSet};
 use parking_lot::Mutex;
 
-/// A least-recently-used cache of call tries, with a size limit in bytes. It stays empty if all roles run in one process.
+/// A least-recently-used cache of call tries (trees of call paths without values), with a size limit in bytes. It stays empty if all roles
+/// run in one process.
 #[derive(Debug)]
 pub(super) struct ReceivedTries {
     bytes_max: usize,

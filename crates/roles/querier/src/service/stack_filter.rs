@@ -11,14 +11,15 @@ use super::{Caller, Querier};
 use crate::tenant_label::CorrectionsByTenant;
 
 impl Querier {
-    /// Sets the source of the tenants' corrections, which override whether a function counts as own code or as a library in stack filters.
+    /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
+    /// rules instead of the automatic classification.
     #[must_use]
     pub fn with_own_code(self, corrections: Arc<dyn OwnCodeCorrections>) -> Self {
         Self { own_code: Some(corrections), ..self }
     }
 
-    /// Returns each tenant's own-code corrections for the selected services. The result is empty if the stack filter does not depend on own
-    /// code.
+    /// Returns each tenant's rules that declare functions of the selected services to be its own code or libraries. The result is empty if
+    /// the stack filter does not use this distinction.
     pub(super) async fn prepare_stack_filter(
         &self,
         caller: &Caller,

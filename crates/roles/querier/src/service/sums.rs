@@ -14,8 +14,8 @@ impl Querier {
         )
     }
 
-    /// Returns the blocks of hourly sums for a range that begins at `start`. It reloads a catalog only if the range is old enough to have
-    /// such blocks, so that queries of recent data need no extra request to the bucket.
+    /// Returns the blocks in which old profiles are stored as one sum per hour, for a range that begins at `start`. It reloads a catalog
+    /// only if the range is old enough to have such blocks. So queries of recent data need no extra request to the bucket.
     pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
         let catalog = &self.fan_out().catalog;
         let now = self.now();

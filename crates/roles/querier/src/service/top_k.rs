@@ -19,10 +19,11 @@ use crate::merge::run_blocking;
 /// The maximum number of query rounds per flame graph. Three rounds always suffice unless the data changes in the meantime.
 const ROUNDS_MAX: usize = 4;
 
-/// The samples of a flame graph, or of one side of a diff. Each part has a selection, a filter, and a positive weight.
+/// The samples of a flame graph, or of one of the two flame graphs in a diff. Each entry has a selection, a filter, and a positive weight.
 pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
 
-/// What the blocking task of a round returns: the finished drawing, or only the verdict of the search if it could not draw yet.
+/// The result of one round of the search for the heaviest nodes. It is either the rendered flame graph, or the outcome of the search if
+/// rendering was not possible yet.
 enum Round<const SIDES: usize, T> {
     Drawing(T, Charge),
     Verdict(TopKOutcome<SIDES>),
@@ -39,8 +40,8 @@ impl Querier {
         draw: impl Fn(GlobalTopK<SIDES>) -> T + Copy + Send + 'static,
     ) -> Result<Option<T>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
-        // A query that is short of memory merges its trees early. The top-k search would copy the merged tree once more, so skip the
-        // search.
+        // A query that is short of memory merges its trees early. Searching for the heaviest nodes would copy the merged tree once more, so
+        // let the caller use the whole tree.
         if QueryMemory::current().is_frugal() {
             return Ok(None);
         }
@@ -61,7 +62,7 @@ impl Querier {
                 let verdict = GlobalTopK::find(sums, max_nodes, &demand);
                 drop(charges);
                 match verdict {
-                    // Drawing at once saves a change of thread, and the global top-k is still in the CPU's cache.
+                    // Render on this thread at once. That saves a thread switch, and the selected nodes are still in the CPU's cache.
                     TopKOutcome::Exact(top_k) if try_charge_drawing(&mut drawing, top_k.node_count() * SIDES) => {
                         Round::Drawing(draw(top_k), drawing)
                     }
@@ -87,7 +88,7 @@ impl Querier {
         Ok(None)
     }
 
-    /// Queries the trees of one weighted part, and reserves the memory that holding and merging them needs.
+    /// Queries the call trees of one selection with its filter and weight, and reserves the memory that holding and merging them needs.
     async fn charged_part(
         &self,
         caller: &Caller,
@@ -95,8 +96,8 @@ impl Querier {
         demand: &Demand,
         max_nodes: usize,
     ) -> Result<(TreeSet, Charge), StatusError> {
-        // The demand's minimum node value is weighted, but ingesters and store-gateways compare it with unweighted sums. So divide it by
-        // the weight.
+        // `demand.floor` is the smallest node value to send, after weighting. Ingesters and store-gateways compare it with unweighted sums,
+        // so divide it by the weight.
         let (selection, filter, weight) = part.clone();
         let demand =
             Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
@@ -105,8 +106,8 @@ impl Querier {
         Ok((answer, charge))
     }
 
-    /// Fetches trees that contain at least the nodes that `demand` describes. Other processes send only the call tries that are not cached
-    /// here yet.
+    /// Fetches call trees that contain at least the nodes that `demand` asks for. If the call paths of a tree are already cached here,
+    /// other processes send only its values.
     pub(crate) async fn tree_set(
         &self,
         caller: &Caller,

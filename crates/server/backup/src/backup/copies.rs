@@ -36,7 +36,8 @@ pub(super) struct BackupObjects<'a> {
 }
 
 impl<'a> BackupObjects<'a> {
-    /// `listed` is the listing of the objects that the backup currently stores for `owner`.
+    /// `owner` is a tenant's name, or `@directory` for the list of tenants and tokens. `listed` has the objects that the backup currently
+    /// stores for it.
     pub(super) fn new(request: &'a Backup<'a>, owner: &'a str, listed: Vec<ObjectEntry>) -> Self {
         let mut blocks_modified_ms = HashMap::<Ulid, i64>::new();
         for (block, entry) in listed.iter().filter_map(|entry| Some((parse_block_key(&entry.key)?, entry))) {
@@ -53,7 +54,8 @@ impl<'a> BackupObjects<'a> {
         }
     }
 
-    /// Trusts the objects that were verified when `part` was copied, so that they are not read again. With `--verify`, they are still read.
+    /// Takes the `objects` of an earlier copy, which `part` describes. Those that were verified then are not read again, unless `--verify`
+    /// is set.
     pub(super) fn continue_from(&mut self, part: &Part, objects: &'a [IndexEntry]) {
         self.earlier = objects.iter().map(|object| (object.key.as_str(), object)).collect();
         self.verified_ms = part.verified_ms.filter(|_| !self.request.verify_all).unwrap_or(i64::MIN);
@@ -87,7 +89,8 @@ impl<'a> BackupObjects<'a> {
             }
         }
         if let Some(held) = held {
-            // The content can be equal although the modification time differs, for example after a restore or an interrupted run.
+            // The copy in the backup can equal the original although their modification times differ, for example after a restore or an
+            // interrupted run.
             if document.source_at(&storage.bucket, key).verify().await? == held {
                 return Ok(document.with_digest(held));
             }
@@ -137,7 +140,7 @@ impl<'a> BackupObjects<'a> {
     pub(super) async fn copy_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<IndexEntry> {
         let Backup { storage, backup, report, .. } = self.request;
         StoredBlock::open(&storage.bucket, tenant, block).await?.copy_to(&backup.bucket, *report).await?;
-        self.verify_block(tenant, block).await.context("verify the written copy")
+        self.verify_block(tenant, block).await.context("cannot verify the block after copying it to the backup")
     }
 
     async fn verify_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<IndexEntry> {
@@ -157,7 +160,8 @@ pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &Index
     objects.copy(document, objects.bucket, &key, Reporter::silent(&Progress::default())).await.map(drop)
 }
 
-/// Whether a document does not match its embedded checksum. Only directory changes and the objects of delete requests embed a checksum.
+/// Whether an object does not match the checksum embedded in it. Only the records of changes to tenants and tokens, and the objects of
+/// delete requests, embed a checksum.
 async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bool> {
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum

@@ -20,7 +20,8 @@ pub(super) struct LastDirectory<'a> {
 }
 
 impl Run<'_> {
-    /// Reads the newest intact copy of the directory in the backup. Damaged copies are skipped, so that they cannot prevent a new snapshot.
+    /// Reads the newest intact copy of the list of tenants and tokens in the backup. Damaged copies are skipped, so that they cannot
+    /// prevent a new snapshot.
     pub(super) async fn read_last_directory(&self) -> anyhow::Result<Option<LastDirectory<'_>>> {
         for part in self.list_earlier_parts(DIRECTORY) {
             match self.history.read_directory(part).await {
@@ -54,7 +55,8 @@ impl Run<'_> {
         if let Some(last) = last {
             copies.continue_from(last.part, &last.documents);
         }
-        // Always verify the changes from which the directory is built. One damaged byte would make a restored server refuse all tenants.
+        // Always verify the change records from which the list of tenants and tokens is built. One damaged byte would make a restored
+        // server refuse all tenants.
         copies.distrust(|key| directory.needs_change(key));
 
         let mut index = storage.list_directory(directory).await?;
@@ -75,10 +77,11 @@ impl Run<'_> {
     }
 }
 
-/// Returns the objects of the last snapshot that the storage has lost. Servers never delete a change of the directory, nor the last usage
-/// statement of a month. If the storage lacks one, the backup has the only copy and must keep it.
+/// Returns the objects of the last snapshot that the servers' bucket has lost. Servers never delete the record of a change to tenants and
+/// tokens, nor the last usage statement of a month. If the bucket lacks one, the backup has the only copy and must keep it.
 fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a IndexEntry> {
-    // A change is identified by its key. A statement is identified by its folder, because a newer one in that folder replaces it.
+    // The record of a change is identified by its key. A usage statement is identified by its folder, because a newer one in that folder
+    // replaces it.
     let lasting_name = |object: &IndexEntry| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
         "changes" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),

@@ -10,7 +10,8 @@ use crate::manifest::Manifest;
 /// Whether a snapshot is retained or removed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SnapshotDecision {
-    /// The snapshot is retained, but the expired parts of these owners are removed from it.
+    /// The snapshot is retained, but its expired copies of these tenants are removed from it. The set can also contain `@directory`, the
+    /// list of tenants and tokens.
     Kept(BTreeSet<String>),
     Removed,
 }
@@ -20,12 +21,12 @@ pub(super) enum SnapshotDecision {
 pub(super) struct Expiry {
     /// The decision for each snapshot, in the order of the manifests.
     pub(super) fates: Vec<SnapshotDecision>,
-    /// The owners for which at least one part has expired.
+    /// The tenants of which at least one copy has expired. The set can also contain `@directory`, the list of tenants and tokens.
     pub(super) shortened: BTreeSet<String>,
 }
 
-/// Decides which parts have expired. `manifests` and `ages_ms` are ordered from oldest to newest. Parts of an owner that is not in
-/// `keeps_ms` never expire.
+/// Decides which copies of tenants, and of the list of tenants and tokens, have expired. `manifests` and `ages_ms` are ordered from oldest
+/// to newest. `keeps_ms` has the retention by name; copies whose name is not in it never expire.
 pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<String, u64>) -> Expiry {
     let mut expired = vec![BTreeSet::new(); manifests.len()];
     let mut is_needed = vec![false; manifests.len()];
@@ -37,7 +38,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 first += 1;
                 continue;
             };
-            // The snapshots in `first..successor` contain this part. The snapshot `successor` has a newer part for the owner, or no part.
+            // The snapshots in `first..successor` all contain this same copy. The snapshot `successor` has a newer copy of `owner`, or
+            // none.
             let repeats = |manifest: &&Manifest| manifest.part(owner).is_some_and(|other| other.is_same_as(part));
             let successor = first + manifests[first..].iter().take_while(repeats).count();
             let is_old = ages_ms.get(successor).zip(keeps_ms.get(owner)).is_some_and(|(age, keep)| age >= keep);
@@ -47,7 +49,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 }
                 shortened.insert(owner.to_owned());
             } else {
-                // Keep two snapshots for this part: the first that has it, and the one that replaced it, whose age decides when it expires.
+                // Keep two snapshots for this copy: the first that contains it, and the one that replaced it. The age of the second decides
+                // when the copy expires.
                 is_needed[first] = true;
                 is_needed.get_mut(successor).into_iter().for_each(|is_needed| *is_needed = true);
             }

@@ -32,7 +32,8 @@ impl Run<'_> {
     pub(super) async fn check_installation(&mut self, stored: &BTreeSet<TenantId>) -> anyhow::Result<()> {
         let Backup { storage, tenants: named, force_replace, .. } = self.request;
         let backed_up = self.read_last_directory().await?.map(|last| last.directory).unwrap_or_default();
-        // If an earlier snapshot was restored, tenants that were created after it are expected to have no profiles.
+        // A restore of an earlier snapshot leaves the tenants that were created later without profiles. Do not count them, or erased
+        // tenants, as lost.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
             !self.directory.was_erased_since(tenant, settings) && !self.was_restored(tenant)
@@ -49,15 +50,15 @@ impl Run<'_> {
         };
         ensure!(*force_replace, self.describe_other_installation(why));
         self.is_foreign = true;
-        // Replacing some tenants must not drop the others.
+        // A run with `--replace` for selected tenants must keep the backups of the other tenants.
         if named.is_empty() {
             self.earlier = Manifest::default();
         }
         Ok(())
     }
 
-    /// Fails if the storage has a new address and every tenant that it shares with the backup has failed. This detects a different
-    /// installation that has no directory and happens to use the same tenant names.
+    /// Fails if the servers' bucket has a new address, and the copy of every tenant that is also in the backup has failed. This detects a
+    /// different installation that happens to use the same tenant names, and has no list of tenants and tokens to compare.
     pub(super) fn check_some_tenant_continues(
         &self,
         stored: &BTreeSet<TenantId>,
@@ -92,7 +93,8 @@ impl Run<'_> {
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // A restore changes the catalog's version, its logs and possibly the tenant's life, so a difference is expected.
+        // A restore changes the catalog's version and its logs, and may have recreated the tenant. So a difference from the last snapshot
+        // is expected.
         if self.was_restored(tenant) {
             return Ok(());
         }
@@ -120,8 +122,8 @@ impl Run<'_> {
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // Count only old profiles, so that new ones cannot hide a loss. A restore gives profiles new log positions, so after a restore,
-        // count all profiles.
+        // Count only the profiles that existed at the last snapshot, so that new ones cannot hide a loss. They are recognised by their log
+        // positions. A restore changes these positions, so after a restore, count all profiles.
         let is_restored = self.was_restored(tenant);
         let is_old_range = |range: &LogRange| range.from < last.state.watermark(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
@@ -133,8 +135,8 @@ impl Run<'_> {
     pub(super) fn was_restored(&self, tenant: &TenantId) -> bool {
         let Some(&restored_ms) = self.restore_times.get(tenant.as_str()) else { return false };
         let Some(part) = self.earlier.tenants.get(tenant.as_str()) else { return false };
-        // Snapshots of release 0.3.0 do not record the restore time. For these, compare it with the snapshot's time, although two clocks
-        // are involved.
+        // Snapshots of release 0.3.0 do not record when the tenant was last restored. For these, compare the time of the restore with that
+        // of the snapshot, although they come from different clocks.
         part.restored_ms.map_or(restored_ms > part.at_ms, |seen_ms| seen_ms != restored_ms)
     }
 

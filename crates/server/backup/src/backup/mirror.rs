@@ -13,7 +13,8 @@ use crate::stored_block::block_json_key;
 
 impl Backup<'_> {
     pub(super) async fn adopt_mirror(&self) -> anyhow::Result<()> {
-        // An interrupted run may have written the manifest already, but not yet marked the place as a backup with snapshots.
+        // An interrupted run may have written the manifest already, but not yet the marker object which says that this backup has
+        // manifests.
         if self.backup.bucket.list(MANIFESTS).await?.is_empty() {
             self.describe_mirror().await?.create(&self.backup.bucket).await?;
         }

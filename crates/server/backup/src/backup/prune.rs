@@ -29,7 +29,8 @@ use crate::timeline::measure_ages;
 /// The objects of one tenant, or of the directory, that the retained snapshots refer to.
 #[derive(Debug, Default)]
 struct NamedObjects {
-    /// The owner's index in the newest snapshot, or `None` if that snapshot does not contain the owner.
+    /// The list of these objects in the newest snapshot. `None` if that snapshot does not contain this tenant, or the list of tenants and
+    /// tokens.
     newest: Option<Index>,
     blocks: BTreeSet<Ulid>,
     /// The keys of documents.
@@ -38,7 +39,7 @@ struct NamedObjects {
     checksums: HashSet<String>,
 }
 
-/// The two leases that a run must hold while it removes anything.
+/// The two leases (locks that expire) that a backup run must hold while it removes anything: one for writing, and one for removing.
 #[derive(Clone, Copy, Debug)]
 struct Leases<'a> {
     writing: &'a Lease<'a>,
@@ -120,20 +121,20 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// Returns the `--keep` of each owner whose old copies this run may remove: the owners that it backs up, and those that are missing
-    /// from the newest snapshot.
+    /// Returns the retention (`--keep`) by name, for each tenant whose old copies this run may remove. These are the tenants that it backs
+    /// up, and those that are missing from the newest snapshot. The list of tenants and tokens is treated like a tenant.
     fn list_keeps(&self, manifests: &[Manifest]) -> BTreeMap<String, u64> {
         let Some(newest) = manifests.last() else { return BTreeMap::new() };
         let mut keeps_ms = BTreeMap::new();
-        // Later parts overwrite earlier ones, so each owner ends with the `--keep` of its last part.
+        // Later entries overwrite earlier ones, so each name ends up with the `--keep` of its newest copy.
         for manifest in manifests {
             for owner in manifest.list_owners() {
                 let own_ms = manifest.part(owner).and_then(|part| part.keep_ms).unwrap_or(manifest.keep_ms);
                 let has_left = newest.part(owner).is_none();
                 let is_covered = self.covers(owner);
                 if has_left {
-                    // Newer manifests have no part for this owner, and so no `--keep` for it. Without the flag, take the longer known
-                    // value.
+                    // Newer snapshots have no copy of `owner`, and so no `--keep` for it. If this run has no such flag for it, take the
+                    // longer of its last value and the backup's default.
                     let keep_ms = self.keep_ms().filter(|_| is_covered).unwrap_or(own_ms.max(newest.keep_ms));
                     keeps_ms.insert(owner.to_owned(), keep_ms);
                 } else if is_covered {
@@ -174,7 +175,8 @@ impl Backup<'_> {
         Ok(kept)
     }
 
-    /// Lists the owners that have objects in the backup, including leftovers of interrupted runs that no manifest refers to.
+    /// Lists the tenants that have objects in the backup, and `@directory` if the list of tenants and tokens has some. Leftovers of
+    /// interrupted runs count too, although no manifest refers to them.
     async fn list_stored_owners(&self) -> anyhow::Result<Vec<String>> {
         let mut owners = self.backup.bucket.list_folders(BY_CHECKSUM).await?;
         owners.extend(self.backup.catalog.tenants().await?.iter().map(TenantId::to_string));
@@ -219,7 +221,7 @@ impl Backup<'_> {
         if !keys.is_empty() {
             leases.check().await?;
         }
-        backup.bucket.delete_all(&keys).await.context("remove the objects of old snapshots")
+        backup.bucket.delete_all(&keys).await.context("cannot remove the objects of old snapshots from the backup")
     }
 
     async fn read_named_objects(&self, owner: &str, kept: &[Manifest]) -> anyhow::Result<NamedObjects> {
@@ -253,8 +255,8 @@ impl Backup<'_> {
 
     /// Returns the files of the blocks that no kept snapshot needs.
     ///
-    /// It also rewrites the backup's checkpoint, so that blocks which only older snapshots need are listed as removed. A server that is
-    /// started on a plain copy of the backup would otherwise make them live.
+    /// It also rewrites the tenant's catalog in the backup, so that blocks which only older snapshots need are listed as removed. Otherwise
+    /// a server that is started on a file-by-file copy of the backup would add them to its catalog.
     async fn list_outdated_blocks(&self, tenant: &TenantId, named: &NamedObjects) -> anyhow::Result<Vec<ObjectEntry>> {
         let backup = self.backup;
         let mut files = backup.bucket.list(&blocks_folder(tenant)).await?;

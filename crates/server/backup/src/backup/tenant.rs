@@ -33,7 +33,7 @@ pub(super) struct LastCopy<'a> {
 }
 
 impl LastCopy<'_> {
-    /// Counts the profiles in this copy, except for those in blocks that were about to reach their retention.
+    /// Counts the profiles in this copy of the tenant. Blocks that the retention was about to delete are left out.
     pub(super) fn count_lasting(&self) -> u64 {
         let lasting = self.state.blocks.values().filter(|meta| !self.index.expiring.contains(&meta.ulid));
         lasting.map(|meta| meta.profiles()).sum()
@@ -77,8 +77,8 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Lists the earlier copies of `owner` from the same installation, newest first. The list is empty if the previous snapshot does not
-    /// contain `owner`.
+    /// Lists the earlier copies of `owner` from the same installation, newest first. `owner` is a tenant's name, or `@directory` for the
+    /// list of tenants and tokens. The result is empty if the previous snapshot does not contain `owner`.
     pub(super) fn list_earlier_parts(&self, owner: &str) -> Vec<&Part> {
         if self.earlier.part(owner).is_none() {
             return Vec::new();
@@ -108,8 +108,8 @@ impl Run<'_> {
         // Verify the blocks that were just built from the write-ahead logs, and add their index entries.
         self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
 
-        // Copy the objects that mark a delete as finished only after the catalog. Until then the backup has the previous catalog, whose
-        // blocks still hold the deleted rows.
+        // Copy the objects that mark a delete request as finished only after the catalog. Until then the backup has the previous catalog,
+        // whose blocks still hold the deleted rows.
         let is_end_of_delete =
             |document: &IndexEntry| document.key.ends_with(REWRITTEN) || document.key.ends_with(RECEIPT);
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
@@ -183,8 +183,10 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Reuses the blocks that an earlier run built from rows which are still only in the write-ahead logs. Adds these blocks to `state`,
-    /// and returns their index entries. Such rows cannot have been deleted in the meantime, because a delete flushes the logs first.
+    /// A backup run builds blocks from the rows that servers have only in write-ahead logs. This function reuses such blocks of an earlier
+    /// run, if the servers have still not flushed the rows. It adds the blocks to `state`, and returns their index entries.
+    ///
+    /// The rows cannot have been deleted in the meantime, because a delete request flushes the logs first.
     async fn reuse_logged_rows(
         &self,
         tenant: &TenantId,
@@ -193,20 +195,22 @@ impl Run<'_> {
         copies: &BackupObjects<'_>,
     ) -> anyhow::Result<BlockEntries> {
         let mut entries = BlockEntries::new();
-        // Do not reuse blocks if the storage has lost data, because they would hide the loss. After a restore, they would bring back rows
-        // that the restore has left out.
+        // Do not reuse blocks if the servers have lost data, because the blocks would hide the loss. Do not reuse them after a restore
+        // either, because they would bring back rows that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
         if state.discontinuity_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
-        // A log that has neither a watermark nor segments has ended long ago, and its rows have expired or were deleted.
+        // Reuse a block only if its logs are still known. A log that is not in the catalog and has no segments has ended long ago, and its
+        // rows have expired or were deleted.
         let continues = |state: &CatalogState, meta: &BlockMeta| {
             let is_known = |log: &String| state.covered.contains_key(log) || is_logged(log);
             !meta.log_ranges.is_empty()
                 && state.accepts_flush(meta)
                 && meta.log_ranges.iter().all(|range| is_known(&range.log))
         };
-        // Each added block advances a watermark, after which the next block of that log can be added.
+        // The blocks of a log must be added in order. Each added block advances the log's last stored segment, which allows the next block
+        // to be added.
         let mut tried: BTreeSet<Ulid> = self.request.backup.catalog.incomplete_blocks(tenant, earlier).await?;
         while let Some(meta) =
             earlier.blocks.values().find(|meta| !tried.contains(&meta.ulid) && continues(state, meta))
@@ -220,7 +224,8 @@ impl Run<'_> {
         Ok(entries)
     }
 
-    /// Fails unless all objects of `part` are intact in the backup. It is used for tenants that the storage no longer has.
+    /// Fails unless all objects of the tenant's copy `part` are intact in the backup. It is used for tenants that the servers no longer
+    /// have.
     pub(super) async fn verify_part(&self, tenant: &TenantId, part: &Part) -> anyhow::Result<()> {
         let backup = self.request.backup;
         let index = backup.objects_of(tenant.as_str()).read_index(&part.index).await?;
@@ -231,7 +236,7 @@ impl Run<'_> {
             let is_intact = !missing.contains(&block) && copies.find_block(tenant, block).await?.is_some();
             ensure!(
                 is_intact,
-                "block {block} is damaged in the backup: restore the rest, or drop the tenant with --replace"
+                "block {block} is damaged in the backup: restore the tenant's other blocks, or drop the tenant from the backup with --replace"
             );
         }
         for document in index.documents() {

@@ -4,8 +4,8 @@
 //! the catalog's usual rules apply:
 //!
 //! - The commit fails if another restore has committed the same segment first.
-//! - The sweeper cleans up after an interrupted restore.
-//! - Earlier deletes leave the rows alone, because a delete applies only to the log positions that existed when it began (its fence).
+//! - The servers' regular cleanup of uncommitted blocks also cleans up after an interrupted restore.
+//! - Earlier delete requests leave the rows alone, because each applies only to the log positions that existed when it began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,8 +52,8 @@ impl Transfer<'_> {
         self.commit_missing_rows().await?;
         self.check_no_new_delete().await?;
 
-        // Store the deletes that were applied to the restored rows, so that the compactor also removes the findings made from those rows.
-        // Their fence is empty, so they remove no further rows.
+        // Store the delete requests that were applied to the restored rows, so that the compactor also removes the findings made from those
+        // rows. Their fence (the log positions to which they apply) is empty, so they remove no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
             self.store_delete(&delete.request, &Fence::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
@@ -61,15 +61,15 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Fails while a delete that `--undo` names is still rewriting blocks. The restore would find its rows in the target and not add them,
-    /// and the delete would then remove them.
+    /// Fails while a delete request that `--undo` names is still rewriting blocks. The restore would find the affected rows still present
+    /// and not add them, and the delete would then remove them.
     async fn check_undone_deletes_have_ended(&self) -> anyhow::Result<()> {
         let bucket = &self.run.request.storage.bucket;
         let undone = self.plan.deletes.iter().filter(|delete| delete.is_named);
         for id in undone.map(|delete| delete.id).filter(|id| self.plan.target.deletes.contains(id)) {
             ensure!(
                 bucket.head(&delete_key(&self.target.tenant, id, REWRITTEN)).await?.is_some(),
-                "delete {id} is still rewriting blocks: wait until its state is purging"
+                "delete {id} is still rewriting blocks and cannot be undone yet: wait until its state is `purging`, and run the restore again"
             );
         }
         Ok(())
@@ -89,17 +89,19 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Returns the deletes that the target had when the restore was planned, together with those that are restored from the snapshot.
+    /// Returns the ids of the delete requests that the target tenant had when the restore was planned, and of those that are restored from
+    /// the snapshot.
     fn list_expected_deletes(&self) -> BTreeSet<Ulid> {
         let of_snapshot =
             self.plan.snapshot.documents.iter().filter_map(|document| Some(parse_delete_key(&document.key)?.0));
         of_snapshot.chain(self.plan.target.deletes.iter().copied()).collect()
     }
 
-    /// Returns the name of the fictitious log, which is derived from the ids of all known deletes.
+    /// Returns the name of the fictitious write-ahead log under which restored blocks are committed. It is derived from the ids of all
+    /// known delete requests.
     ///
-    /// Two concurrent restores get the same name, so only one of them can commit. Each new delete changes the name, so rows are never added
-    /// to a log that an existing fence covers.
+    /// Two concurrent restores get the same name, so only one of them can commit. Each new delete request changes the name, so rows are
+    /// never added to a log to which an existing delete applies.
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
@@ -161,11 +163,11 @@ impl Transfer<'_> {
         let stored = source.open().await?;
         let id = storage.catalog.next_block_id(&state);
         stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
-        // Only the Parquet files are verified here, so any log range will do.
+        // `to_flush` requires a range of log segments. Only the Parquet files are verified here, so an empty placeholder is enough.
         let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
         let written = stored.to_flush(address, LogRange::new("", 0, 0))?;
         // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
-        written.verify().await.map_err(|error| anyhow!("verify the written copy: {error:#}"))?;
+        written.verify().await.map_err(|error| anyhow!("cannot verify the block after restoring it: {error:#}"))?;
         Ok(Some(Upload { source, stored, id }))
     }
 
@@ -176,7 +178,8 @@ impl Transfer<'_> {
         self.check_life().await?;
         self.check_no_new_delete().await?;
         let state = storage.catalog.load(target).await?;
-        // The compactor drops the watermark if the retention has already removed all blocks of the log.
+        // The log's last stored segment must be the one that this restore expects. It can also be 0, because the compactor forgets a log
+        // once the retention has removed all its blocks.
         let watermark = state.watermark(&range.log);
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;

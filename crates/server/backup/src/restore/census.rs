@@ -25,7 +25,7 @@ use crate::objects::is_missing_or_damaged;
 const GROUP_PROFILES: u64 = 250_000;
 const HOUR_NS: i64 = HOUR_MS * 1_000_000;
 
-/// Compares the profiles of one snapshot with those of its target.
+/// Compares the profiles of one snapshot with those of the tenant that is being restored.
 #[derive(Debug)]
 pub(super) struct Census<'a> {
     transfer: &'a Transfer<'a>,
@@ -108,8 +108,10 @@ impl<'a> Census<'a> {
         Ok(())
     }
 
-    /// Compares one block of the snapshot with the target. Hourly sums that were built only from `own_flushes`, the blocks that this
-    /// restore has added, are ignored, because their rows come from other blocks of the snapshot.
+    /// Compares one block of the snapshot with the tenant that is being restored.
+    ///
+    /// `own_flushes` identifies the blocks that this restore has added. The tenant's hourly sums are ignored if they were built only from
+    /// those blocks, because their rows come from other blocks of the snapshot.
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,
@@ -144,7 +146,8 @@ impl<'a> Census<'a> {
             |other: &&LocatedBlock| overlaps(&other.meta, hours) && other.meta.shard.overlaps(block.meta.shard);
         let stored_blocks = self.list_stored_blocks(own_flushes).await?;
         let stored_blocks = Vec::from_iter(stored_blocks.iter().filter(is_near));
-        // Single profiles are found by their series and id. With hourly sums on either side, all rows of the same hours matter.
+        // Single profiles are matched by their series and id. If the snapshot or the target tenant has hourly sums, all rows of the same
+        // hours must be compared.
         let has_sums = block.meta.is_hourly || stored_blocks.iter().any(|stored| stored.meta.is_hourly);
         let window = Window { services, period: if has_sums { hours } else { exact } };
 
@@ -161,7 +164,7 @@ impl<'a> Census<'a> {
             let others = self.transfer.plan.snapshot.blocks.iter().filter(|other| other.meta.ulid != block.meta.ulid);
             for neighbour in others.filter(is_near) {
                 match self.read_snapshot_rows(neighbour, window, &mut sides.neighbours).await {
-                    // The damage is reported when that neighbour itself is compared.
+                    // Ignore a damaged neighbouring block here. The damage is reported when that block itself is compared.
                     Err(error) if is_missing_or_damaged(&error) => {}
                     read => read?,
                 }

@@ -115,7 +115,7 @@ impl Transfer<'_> {
         match verify().await {
             Err(error) if is_missing_or_damaged(&error) => {
                 block.open().await?.copy_to(&storage.bucket, *report).await?;
-                verify().await.map(drop).context("verify the written copy")
+                verify().await.map(drop).context("cannot verify the block after restoring it")
             }
             verified => verified.map(drop),
         }

@@ -35,7 +35,7 @@ pub(super) struct SnapshotCriteria<'a> {
 
 /// Returns the indexes of the chosen snapshots, newest first. `candidates` must be ordered from oldest to newest.
 pub(super) fn choose(candidates: &[Candidate<'_>], criteria: SnapshotCriteria<'_>) -> anyhow::Result<Vec<usize>> {
-    let oldest = candidates.first().context("no snapshot of this tenant can be read")?;
+    let oldest = candidates.first().context("no snapshot of this tenant can be read from the backup")?;
     if let Some(at_ms) = criteria.at_ms {
         let dates = Vec::from_iter(candidates.iter().map(|candidate| candidate.date));
         let position = select(&dates, at_ms).with_context(|| describe_too_early(at_ms, oldest.date.at_ms))?;
@@ -46,7 +46,7 @@ pub(super) fn choose(candidates: &[Candidate<'_>], criteria: SnapshotCriteria<'_
     for &delete in criteria.undo {
         if candidates.iter().any(|candidate| candidate.deletes.requested.contains(&delete)) {
             let before = find_last_before(candidates, criteria.tenant, delete);
-            chosen.insert(before.with_context(|| format!("the backup has no snapshot from before delete {delete}"))?);
+            chosen.insert(before.with_context(|| format!("the backup has no snapshot from before delete {delete}, so that delete request cannot be undone"))?);
         } else if criteria.stored.requested.contains(&delete) {
             chosen.insert(candidates.len() - 1);
         }
@@ -77,8 +77,8 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     (after.life() == life_before.number || after.find_origin(&life_before).is_some()).then_some(before)
 }
 
-/// Handles profiles that were deleted, restored, and deleted again. A chosen snapshot from between the first delete and its undoing lacks
-/// these profiles, so the snapshot from before the first delete is added.
+/// Handles profiles that were deleted, restored, and deleted again. A snapshot taken between the first delete and the restore lacks these
+/// profiles. If such a snapshot is in `chosen`, the snapshot from before the first delete is added.
 fn add_snapshots_before_undone_deletes(
     candidates: &[Candidate<'_>],
     criteria: SnapshotCriteria<'_>,
@@ -96,14 +96,14 @@ fn add_snapshots_before_undone_deletes(
     }
 }
 
-/// If a chosen snapshot was taken during an unfinished restore, it has only some of the restored profiles. Adds the snapshot that was the
-/// source of that restore.
+/// A snapshot that was taken during an unfinished restore has only some of the restored profiles. For each such snapshot in `chosen`, adds
+/// the snapshot from which that restore was reading.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
         let origins = candidates[position].settings.list_origins();
         for (life, _) in origins.filter(|(life, origin)| life.tenant == *tenant && !origin.is_complete) {
-            // A tenant can be restored from its own snapshot. The snapshots from before that restore do not list it as an unfinished
-            // origin.
+            // Find the snapshot from which the unfinished restore was reading. A tenant can be restored from its own snapshot, so skip the
+            // snapshots that already record this restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_origin(&life);
                 candidate.settings.life() == life.number && origin.is_none_or(|origin| origin.is_complete)

@@ -24,11 +24,12 @@ pub(super) struct Row {
 pub(super) enum Purpose {
     /// The row must be in the target after the restore.
     Wanted,
-    /// The restore only undoes a delete, which does not match this row. It does not matter whether the target has the row.
+    /// The restore only brings back the rows of one delete request, and this row is not among them. It does not matter whether the target
+    /// tenant has it.
     Unaffected,
     /// The row is not restored, because a later delete matches it.
     Deleted,
-    /// A delete that is being undone matches the row, but it is not restored, because another delete matches it too.
+    /// The row matches a delete request that is being undone. It is still not restored, because another delete request matches it too.
     Withheld,
 }
 
@@ -170,12 +171,13 @@ struct Balance {
 }
 
 impl Balance {
-    /// Decides from the totals whether the target contains a wanted row that was not found by its id.
+    /// Decides whether the target tenant has a row that must be restored and was not found by its id. The row may be part of an hourly sum,
+    /// so this compares the totals of its hour.
     fn judge(&self, series: &Labels) -> Presence {
         if !self.has_stored_sums && !hourly::is_hourly(series) {
             return Presence::Missing;
         }
-        // A delete cannot remove single profiles from an hourly sum, so the target's total may still include deleted rows.
+        // A delete request cannot remove single profiles from an hourly sum, so the target tenant's total may still include deleted rows.
         let is_stored = |total: i64| self.stored == total || self.stored == total.wrapping_add(self.deleted);
         // Totals can prove only that all wanted rows are there, or that none is. Any other total leaves open which ones are missing.
         if is_stored(self.unaffected.wrapping_add(self.wanted)) {
@@ -188,8 +190,8 @@ impl Balance {
     }
 }
 
-/// Returns the totals for each hour in which the target has rows whose ids are not in the snapshot. The result is empty if there are no
-/// hourly sums.
+/// Returns the totals for each hour in which the target tenant has rows whose ids are not in the snapshot. Such rows can be hourly sums of
+/// the snapshot's profiles. The result is empty if neither has hourly sums.
 fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
     if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly) {

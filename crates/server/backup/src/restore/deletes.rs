@@ -141,7 +141,8 @@ impl Run<'_> {
                 is_named: undo.deletes.contains(&id),
             });
         }
-        // A delete that began before the snapshot has already removed rows from it, so this snapshot cannot undo that delete.
+        // Drop the requests named by `--undo` that began before the snapshot was taken. The snapshot already lacks their rows, so it cannot
+        // bring them back.
         deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST)));
         Ok(deletes)
     }
@@ -180,8 +181,8 @@ impl Run<'_> {
                 Kinship::Unrelated => {}
             }
         }
-        // Read the deletes of the newest snapshot from their original keys. That is safe without an index, because each object embeds a
-        // checksum.
+        // If the newest snapshot is damaged, read its delete requests directly from the keys that servers use. That is safe without the
+        // snapshot's list of checksums, because each of these objects embeds one.
         if is_newest_damaged {
             sources.push(DeleteSource::list(backup, tenant).await?);
         }
@@ -198,7 +199,7 @@ async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result
             break;
         }
     }
-    outcome?.with_context(|| format!("the request of delete {id} is missing"))
+    outcome?.with_context(|| format!("cannot apply delete {id} to the restored profiles: the object that holds its request is missing"))
 }
 
 pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String {

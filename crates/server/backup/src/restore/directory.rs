@@ -20,7 +20,7 @@ const DOCUMENTS_AT_ONCE: usize = 16;
 #[derive(Debug)]
 pub(super) struct WantedDirectory {
     pub(super) records: DirectoryCopy,
-    /// The usage records of the chosen snapshot, and the audit trail of the newest snapshot.
+    /// The usage records of the chosen snapshot, and the records of changes to tenants and tokens up to the newest snapshot.
     pub(super) documents: Vec<IndexEntry>,
     /// Whether every copy of the directory in the backup is damaged. `records` then contains only the settings of the tenants.
     pub(super) is_damaged: bool,
@@ -77,7 +77,8 @@ impl Run<'_> {
         let versions = self.history.list_versions(DIRECTORY).into_iter().rev();
         let versions = versions.filter(|version| version.manifest.installation == newest.installation);
         let mut parts = Vec::from_iter(versions.map(|version| version.part));
-        // The last run's directory can also be read from its original keys without an index, because each change embeds a checksum.
+        // The last run's tenants and tokens can also be read directly from the keys that servers use. That needs no list of checksums,
+        // because each change record embeds one.
         let layout = Part::default();
         let is_last_installation = self.history.manifests.last().is_some_and(|last| last.number == newest.number);
         if is_last_installation && !newest_part.index.is_empty() {
@@ -107,8 +108,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the documents of the chosen snapshot plus the later directory changes. If a later change is damaged, no later change is
-    /// added.
+    /// Returns the objects of the chosen snapshot (`then`), plus the records in `now` of later changes to tenants and tokens. If one of
+    /// these later records is damaged, none of them is added.
     async fn choose_documents(
         &self,
         mut then: Vec<IndexEntry>,
@@ -131,7 +132,8 @@ impl Run<'_> {
         Ok(then)
     }
 
-    /// Returns the storage's existing directory, unless that came from this backup or from an interrupted restore.
+    /// Returns the list of tenants and tokens that the destination already has. Returns `None` if it has none, or if the list came from
+    /// this backup or from an interrupted restore.
     pub(super) async fn read_own_directory(&self, wanted: &WantedDirectory) -> anyhow::Result<Option<DirectoryCopy>> {
         let Restore { storage, backup, .. } = self.request;
         let Some(last) = storage.bucket.list(CHANGES).await?.pop() else { return Ok(None) };
@@ -157,14 +159,14 @@ impl Run<'_> {
             Box::pin(objects.copy(document, &storage.bucket, &document.key, *report)).await.map(drop)
         };
         let copies = stream::iter(&wanted.documents).map(copy).buffer_unordered(DOCUMENTS_AT_ONCE);
-        copies.try_collect::<()>().await.context("restore the tenants, tokens and usage")?;
+        copies.try_collect::<()>().await.context("cannot restore the tenants, tokens and usage records")?;
         let action = format!("restore the snapshot of {}", format_timestamp(chosen.at_ms));
         Ok(wanted.records.store(&storage.bucket, &storage.clock, &action).await?)
     }
 }
 
-/// Adds the tenant settings from `manifest` to `records`. A backup of selected tenants does not copy the directory, so the directory may be
-/// older or absent.
+/// Adds the tenant settings from `manifest` to `records`. A backup of selected tenants does not copy the list of tenants and tokens, so
+/// `records` may be older than the manifest, or empty.
 fn add_named_tenants(records: &mut DirectoryCopy, manifest: &Manifest) {
     for tenant in manifest.tenant_ids() {
         let part = &manifest.tenants[tenant.as_str()];

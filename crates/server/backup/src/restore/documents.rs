@@ -37,7 +37,8 @@ impl Transfer<'_> {
         let Restore { storage, report, .. } = self.run.request;
         let fence_key = delete_key(&self.target.tenant, request.id, FENCE);
         let request_key = delete_key(&self.target.tenant, request.id, REQUEST);
-        // A request without its fence would also remove rows that are pushed after the restore.
+        // Write the fence (the log positions up to which the delete applies) first. Without it, the request would also remove rows that are
+        // pushed after the restore.
         put(&storage.bucket, &fence_key, encode(fence).into(), *report).await?;
         put(&storage.bucket, &request_key, encode(request).into(), *report).await?;
         Ok([fence_key, request_key])
@@ -60,10 +61,11 @@ impl Transfer<'_> {
             match parse_delete_key(&document.key) {
                 None if folder_of(&document.key).is_some_and(|folder| own_folders.contains(folder)) => {}
                 None => documents.push(document),
-                // Unfinished deletes are stored after the blocks.
+                // Skip the delete requests that the target tenant already has. Also skip unfinished ones, which are stored after the
+                // blocks.
                 Some((id, _)) if self.plan.target.deletes.contains(&id) => {}
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
-                // Skip these objects, because they refer to log segments, and the same positions mean different rows in the target.
+                // Skip these objects of a delete request. They refer to log positions, which mean different rows in the target tenant.
                 Some((_, name)) if name == FENCE || name.starts_with(EMPTIED) => {}
                 Some((id, REQUEST)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
@@ -80,8 +82,8 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Returns the folders in which the target has documents that the snapshot lacks. The restore leaves these folders alone, because
-    /// documents are numbered versions, and two histories must not be mixed.
+    /// Returns the folders, such as `settings`, in which the target tenant has objects that the snapshot lacks. The restore leaves these
+    /// folders alone. Their objects are numbered versions, and the versions of two different histories must not be mixed.
     fn list_own_folders<'k>(&self, present: &'k BTreeSet<String>) -> BTreeSet<&'k str> {
         let target = &self.target.tenant;
         let wanted = BTreeSet::from_iter(

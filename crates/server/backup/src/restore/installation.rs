@@ -66,7 +66,8 @@ impl Run<'_> {
         let outcomes: Vec<_> = stream::iter(&tenants).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect().await;
         self.record_restores(outcomes.iter()).await?;
 
-        // Use the time of the newest directory, because a later snapshot of selected tenants has no information about the other tenants.
+        // Report the time at which the list of tenants and tokens was last copied. A later snapshot of selected tenants has no information
+        // about the other tenants.
         let known = newest.directory.as_ref().filter(|part| !part.index.is_empty());
         report.note(format!(
             "the backup contains no changes after {}: repeat later deletes and tenant removals, and revoke again any tokens that were revoked later",
@@ -115,7 +116,7 @@ impl Run<'_> {
         };
         let time = format_timestamp(chosen.at_ms);
         if let Some(unknown) = find_missing(chosen) {
-            bail!("the source has no tenant {unknown} in its snapshot of {time}");
+            bail!("the backup has no tenant {unknown} in its snapshot of {time}: check the name, or choose another snapshot with --at");
         }
         ensure!(
             !chosen.expired.contains(DIRECTORY),

@@ -22,10 +22,10 @@ impl Run<'_> {
             undo.tokens.is_empty(),
             "--undo token:NAME works only in a full restore, because named tenants are restored without their tokens: create a new token"
         );
-        let newest = self.history.manifests.last().context("the backup has no snapshot")?;
-        // Without manifests, the settings of the tenants come from the directory.
+        let newest = self.history.manifests.last().context("the backup has no snapshot: check the flags --backup.…")?;
+        // If the backup has no manifests, the tenants' settings come from its list of tenants and tokens, so that list must be readable.
         if let Some(part) = newest.directory.as_ref().filter(|part| part.index.is_empty()) {
-            self.history.read_directory(part).await.context("the limits of these tenants cannot be read")?;
+            self.history.read_directory(part).await.context("the limits of the tenants to restore cannot be read from the backup")?;
         }
 
         let mut outcomes = Vec::new();
@@ -49,8 +49,8 @@ impl Run<'_> {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
         outcomes.extend(stream::iter(&chosen).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect::<Vec<_>>().await);
-        // The record of a restore makes the next backup run accept a changed catalog. Write it only in the installation that this backup
-        // belongs to, so that a different installation cannot overwrite the backup unnoticed.
+        // Recording the restore makes the next backup run accept a changed catalog. Record it only in the installation that this backup
+        // belongs to. Otherwise a different installation could overwrite the backup unnoticed.
         if newest.source.is_empty() || self.is_storage_of(newest) {
             self.record_restores(outcomes.iter()).await?;
         }
@@ -61,7 +61,7 @@ impl Run<'_> {
     async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
         let Restore { at_ms, undo, .. } = self.request;
         let mut versions = self.history.list_versions(tenant.as_str());
-        let newest = versions.last().with_context(|| format!("the source has no tenant {tenant}"))?.manifest;
+        let newest = versions.last().with_context(|| format!("the backup has no tenant {tenant}: check the name and the flags --backup.…"))?.manifest;
         // Snapshots of an installation that was overwritten with `--replace` are used only if `--at` selects them.
         versions.retain(|version| at_ms.is_some() || version.manifest.installation == newest.installation);
 

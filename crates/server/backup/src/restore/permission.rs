@@ -16,7 +16,8 @@ use crate::objects::Digest;
 /// The prefix of the log names under which release 0.3.0 committed restored blocks. That release did not record where the blocks came from.
 const LEGACY_LOG_PREFIX: &str = "@restore/";
 
-/// A tenant with its settings and catalog, in a snapshot or in the storage. A tenant that reuses the name of an erased one is a new *life*.
+/// A tenant with its settings and catalog, in a snapshot or in the servers' bucket. A *life* lasts from a tenant's creation to its erasure;
+/// a later tenant with the same name is another life.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Life<'a> {
     pub(super) tenant: &'a TenantId,
@@ -34,7 +35,8 @@ pub(super) enum Kinship {
     Heir {
         earlier_deletes: BTreeSet<Ulid>,
     },
-    /// Release 0.3.0 has restored unknown data into this tenant. Its deletes are applied, but it is not trusted to be the same customer.
+    /// Release 0.3.0 has restored data of unknown origin into this tenant. The tenant's delete requests are applied, but it is not assumed
+    /// to be the same customer.
     PossibleHeir,
     Unrelated,
 }
@@ -53,8 +55,8 @@ impl Life<'_> {
         if other.id() == self.id() {
             return Kinship::Same;
         }
-        // The snapshot's tenant may itself have been restored. Its source, and other tenants restored from that source, are the same
-        // customer.
+        // The snapshot's tenant may itself have been restored from another tenant. That tenant, and all others restored from it, belong to
+        // the same customer.
         for (ancestor, _) in self.settings.list_origins() {
             if let Some(origin) = other.settings.find_origin(&ancestor) {
                 return heir(&origin.earlier_deletes);
@@ -122,7 +124,8 @@ impl Target<'_> {
         if self.settings.is_erased() && !self.settings.is_erasure_complete() {
             bail!("the tenant {name} is being erased: wait until the erasure has finished, and try again");
         }
-        // Once the erasure has finished, the record describes the old tenant, and the restore creates a new tenant with that name.
+        // Once a tenant is completely erased, its stored settings describe only the old tenant. The restore then creates a new, unrelated
+        // tenant with that name.
         let kinship = if self.settings.is_erasure_complete() { &Kinship::Unrelated } else { &self.kinship };
         match kinship {
             Kinship::Heir { .. } => Ok(Relation::Heir),
@@ -159,8 +162,8 @@ pub(super) mod tests {
         serde_json::from_value(record).unwrap()
     }
 
-    /// Decides about restoring life 1 of `acme`, which was itself restored from life 0. `facts` lists the conditions that are true, as
-    /// words.
+    /// Decides whether a snapshot of `acme` may be restored into the tenant `name`. The snapshot is of the second tenant called `acme`,
+    /// which was itself restored from the first. `facts` lists the conditions that are true, as words.
     fn judge(name: &str, target: &TenantSettings, facts: &str) -> Result<Relation, String> {
         let acme = TenantId::parse("acme").unwrap();
         let name = TenantId::parse(name).unwrap();

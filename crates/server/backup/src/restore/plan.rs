@@ -56,7 +56,8 @@ pub(super) struct Plan {
     pub(super) relation: Relation,
     /// The deletes whose rows the snapshot may still hold, the oldest first.
     pub(super) deletes: Vec<Delete>,
-    /// The target's deletes that predate its first restore from this customer, and so do not apply to the restored profiles.
+    /// The target tenant's delete requests from before it first received this customer's profiles. They do not apply to the restored
+    /// profiles.
     pub(super) earlier_deletes: BTreeSet<Ulid>,
     /// Whether the snapshot's tenant still exists in the storage, so that all its later deletes are known.
     pub(super) knows_all_deletes: bool,
@@ -113,8 +114,8 @@ impl Run<'_> {
             }
         };
 
-        // The target's own deletes apply to the restored profiles too, except those from before it first received profiles of this
-        // customer.
+        // The target tenant's delete requests apply to the restored profiles too. Requests from before it first received this customer's
+        // profiles are ignored.
         let ignored = match kinship {
             Kinship::Same | Kinship::PossibleHeir => BTreeSet::new(),
             Kinship::Heir { earlier_deletes } => earlier_deletes,
@@ -136,7 +137,7 @@ impl Run<'_> {
             };
             stored.extend(ignored.map(|ignored| StoredDeletes { tenant: tenant.clone(), ignored }));
         }
-        let deletes = self.read_deletes(&snapshot, version, &stored).await.context("read the tenant's deletes")?;
+        let deletes = self.read_deletes(&snapshot, version, &stored).await.context("cannot read the tenant's delete requests")?;
 
         // If the delete ran in the target itself, restore only the profiles that it removed, not the whole snapshot.
         let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));
@@ -175,14 +176,15 @@ impl Run<'_> {
     }
 
     fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
-        // Log rows of the same tenant in a stopped storage do not count. They will be replayed on top of the restored watermarks.
+        // Ignore the rows in write-ahead logs if they belong to the same tenant and no server is running. The next server replays them from
+        // the position that the restored catalog records.
         let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
     }
 
-    /// Whether the storage's tenant is in the installation of which the snapshot was taken. The tenant must have some data there, because
-    /// an empty storage at the old address is a new installation.
+    /// Whether `stored` is in the same Flamelake installation that the snapshot was taken from. The tenant must have some data there,
+    /// because an empty bucket at the old address is a new installation.
     fn is_in_same_installation(
         &self,
         stored: &StoredTenant,
@@ -219,11 +221,11 @@ impl Run<'_> {
         }
         match (unknown.first(), first_error) {
             (None, _) => Ok(()),
-            // The delete may belong to the tenant that cannot be restored.
+            // The unknown delete request may belong to a tenant whose restore could not be planned, so report that tenant's error instead.
             (Some(_), Some(error)) => Err(error),
             (Some(id), None) => {
                 bail!(
-                    "no delete {id} is known after this snapshot: check the id, or choose an earlier snapshot with --at"
+                    "cannot undo delete {id}, because no delete request with this id was found that is newer than the snapshot: check the id, or choose an earlier snapshot with --at"
                 )
             }
         }

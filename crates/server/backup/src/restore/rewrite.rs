@@ -41,7 +41,7 @@ impl Transfer<'_> {
             if !block.place.catalog.find_matches(tenant, block.meta.ulid, &[predicate]).await?[0] {
                 continue;
             }
-            // The result of an earlier delete is already in the temporary folder.
+            // If a previous delete request has rewritten the block, it is already in the temporary folder. Otherwise copy it there.
             let staged = if folder.is_some() { block.clone() } else { stage(block).await? };
             let meta = self.prepare_rewrite(&staged).apply_delete(*id, predicate).await?;
             rest = meta.map(|meta| LocatedBlock::new(&staged.place, tenant, &meta));

@@ -18,12 +18,13 @@ use crate::history::PartVersion;
 use crate::objects::put;
 use crate::{Event, format_timestamp};
 
-/// The state of the storage's directory during the restore of a whole installation.
+/// The state of the destination's list of tenants and tokens while a whole installation is restored.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RestoredDirectory<'a> {
-    /// The records that the storage has now.
+    /// The tenants and tokens that the destination has now.
     pub(super) records: &'a DirectoryCopy,
-    /// Whether the storage has kept its own records, which may lack the limits of the restored tenants.
+    /// Whether the destination has kept the list of tenants and tokens that it had before. That list may lack the limits of the restored
+    /// tenants.
     pub(super) is_own: bool,
     /// Whether the usage records were restored too. They already include the restored profiles.
     pub(super) has_usage: bool,
@@ -105,8 +106,8 @@ impl Run<'_> {
         Ok((RestoreCounts { expected: tally.expected, found: tally.found }, plan.scope))
     }
 
-    /// Creates or updates the target's record, and returns its settings. This must precede the blocks, which the default retention could
-    /// otherwise remove.
+    /// Creates or updates the target tenant in the list of tenants, and returns its settings. Do this before writing its blocks. Otherwise
+    /// the default retention would apply to them, and could remove them.
     async fn admit(
         &self,
         plan: &Plan,

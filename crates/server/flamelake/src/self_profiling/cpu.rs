@@ -41,7 +41,8 @@ impl CpuProfiler {
         Self { clock, turn, requests, request_waiting, symbols: Arc::default() }
     }
 
-    /// Takes a profile for a request, ending a running slice early. Returns gzipped pprof.
+    /// Takes a CPU profile for a request, and returns it as gzipped pprof. If continuous self-profiling is recording, that recording ends
+    /// early.
     pub(crate) async fn profile(&self, time: Duration) -> Result<Vec<u8>, StatusError> {
         let Ok(_request) = self.requests.try_acquire() else {
             let message = "too many CPU profiles of this process are being recorded: try again later";
@@ -68,7 +69,7 @@ impl CpuProfiler {
     /// Samples until the future `until` completes. Dropping the returned future stops the timer.
     async fn sample(&self, until: impl Future<Output = ()>) -> Result<CpuProfile, StatusError> {
         let failed =
-            |what: &str, error: String| StatusError::internal(format!("{what} a CPU profile of this process: {error}"));
+            |what: &str, error: String| StatusError::internal(format!("cannot {what} a CPU profile of this process: {error}"));
         let time_nanos = self.clock.unix_nanos();
         let began = self.clock.monotonic();
         let start =

@@ -24,7 +24,7 @@ pub(super) fn is_on() -> bool {
 /// Returns the current heap profile as gzipped pprof.
 pub(super) async fn profile(clock: &SharedClock) -> Result<Vec<u8>, StatusError> {
     let Some(control) = PROF_CTL.as_ref() else { return Err(StatusError::new(ErrorCode::FailedPrecondition, OFF)) };
-    let failed = |error: String| StatusError::internal(format!("write a heap profile of this process: {error}"));
+    let failed = |error: String| StatusError::internal(format!("cannot write a heap profile of this process: {error}"));
     let mut control = Arc::clone(control).lock_owned().await;
     let time_nanos = clock.unix_nanos();
     let write = move || {

@@ -1,7 +1,7 @@
 //! A single server's ownership of its bucket. It ends when another server writes the next numbered record in `server/`.
 //!
-//! Every query checks this after it has arrived. Ownership therefore does not depend on clocks, and a replaced server never returns a
-//! result that lacks its successor's rows.
+//! Each query checks the ownership after the query has arrived. So no clocks are involved, and a replaced server never returns a result
+//! that lacks the rows of the server that replaced it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,7 +32,8 @@ const REPLACED: &str = "another server without ring.etcd.endpoints has taken ove
 pub(crate) struct Ownership {
     bucket: Bucket,
     clock: SharedClock,
-    /// The number of the newest record that this server has written or continued from.
+    /// The number of the newest record in `server/` that this server has written, or has found at startup. A record with the next number
+    /// means that another server has taken over.
     number: AtomicU64,
     /// `false` for a folder, whose lock keeps other servers out.
     can_be_replaced: bool,
@@ -44,7 +45,8 @@ impl Ownership {
         Self { bucket, clock, number: AtomicU64::new(number), can_be_replaced, replaced: CancellationToken::new() }
     }
 
-    /// Writes the next record. Do not call [`Self::confirm`] concurrently, because it would mistake the new record for a successor's.
+    /// Writes the next numbered record in `server/`, which claims the bucket and lists the `disks` with logs. Do not call [`Self::confirm`]
+    /// concurrently, because it would take the new record for that of another server.
     pub(super) async fn record(&self, disks: Vec<LogDisk>) -> anyhow::Result<()> {
         let next = self.number.load(Ordering::Relaxed) + 1;
         let is_own = ServerRecord::new(self.clock.random(), disks).create(&self.bucket, next).await?;
@@ -56,7 +58,8 @@ impl Ownership {
         Ok(())
     }
 
-    /// Records that the next server does not need this server's disk. Call it after a stop that left no log.
+    /// Records in the bucket that the next server does not need this server's log folder. Call it after a shutdown that has written all
+    /// rows into blocks and deleted the log.
     pub(crate) async fn release_disks(&self) {
         let release = async {
             let (number, newest) = ServerRecord::newest(&self.bucket).await?;
@@ -103,7 +106,8 @@ impl Ownership {
     }
 }
 
-/// The successor seals this server's log. This blocks the ingester from accepting pushes into a new log, which no server would ever read.
+/// A server that takes over the bucket closes this server's write-ahead log. The ingester would then open a new log, which no server would
+/// ever read. This implementation prevents that by waiting for as long as the ownership cannot be confirmed.
 #[async_trait]
 impl Registrar for Ownership {
     async fn register_again(&self) {

@@ -8,8 +8,8 @@ use super::disk::LogDisk;
 
 const FORMAT: u32 = 1;
 const FOLDER: &str = "server/";
-/// A server learns that it was replaced from the record after its own, so that record must be kept for longer than any process is
-/// suspended.
+/// The number of records in `server/` that are kept. A server learns that it was replaced by finding the record after its own. So that
+/// record must still exist when a suspended process resumes.
 const RECORDS_KEPT: usize = 1000;
 
 /// The information that a server leaves for its successor.
@@ -44,7 +44,7 @@ impl ServerRecord {
         let damaged =
             || format!("{} is damaged: make sure that no other server runs, and delete this object", key(number));
         let record: Self = serde_json::from_slice(&bucket.get(&key(number)).await?).with_context(damaged)?;
-        ensure!(record.format == FORMAT, "{} has format {}: upgrade this binary", key(number), record.format);
+        ensure!(record.format == FORMAT, "the object {} has format version {}, which this release cannot read: upgrade this binary", key(number), record.format);
         Ok((numbers, record))
     }
 

@@ -1,4 +1,5 @@
-//! Loads the samples of functions. One matcher on the function name is pushed down to storage, and the others are applied here.
+//! Loads the PromQL samples of the metrics that have one series per function. Ingesters and store-gateways apply one matcher on the
+//! function name, and the others are applied here.
 //!
 //! If the query does not need the label `function`, functions with otherwise equal labels are summed into one series.
 
@@ -44,7 +45,8 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Picks the matcher to push down. It selects a superset of the functions that satisfy all matchers.
+/// Picks the one matcher on the function name that ingesters and store-gateways apply. It selects a superset of the functions that satisfy
+/// all matchers.
 fn function_match(matchers: &[Matcher]) -> Result<FunctionMatch, StatusError> {
     let with = |op: MatchOp| matchers.iter().find(|matcher| matcher.op() == op);
     if let Some(matcher) = with(MatchOp::Equal) {

@@ -12,7 +12,8 @@ use super::ProfileSource;
 use crate::coverage::CoverageInput;
 use crate::prometheus_api::metrics::SelectedMetric;
 
-/// The pushes of all processes that a selector matches, including those in which the selected series are absent.
+/// The times at which the processes that match a selector pushed profiles. This includes pushes that have no sample for the selected
+/// series.
 #[derive(Clone, Debug)]
 pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
@@ -40,7 +41,7 @@ impl ProfileSource<'_> {
         })
     }
 
-    /// Reads the coverage of the profiles of one type that the selector matches.
+    /// Reads when each process pushed profiles of one type that match the selector, with the durations and totals of these profiles.
     pub(super) async fn read_coverage(
         &self,
         selected: &SelectedMetric,
@@ -69,10 +70,11 @@ impl Pushes {
             .process_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
     }
 
-    /// Returns the exposed labels of the series of a process that has no sample labels, or `None` if the selector excludes that series.
+    /// Returns the PromQL labels of the series that has only the labels of `process`, and no labels of single samples. Returns `None` if
+    /// the selector excludes that series.
     pub(super) fn plain_series(&self, process: &Labels) -> Option<Labels> {
-        // Skip the matchers on internal labels. The coverage query has already applied them, and the labels of a process do not include
-        // them.
+        // Skip the matchers on internal labels. The query that found the process has already applied them, and `process` does not include
+        // these labels.
         let mut matchers = self.selected.selector.matchers().iter().filter(|matcher| !matcher.name().starts_with("__"));
         matchers
             .all(|matcher| matcher.matches_value(process.value_or_empty(matcher.name())))

@@ -1,7 +1,8 @@
-//! Loads amounts for `rate`. Each profile is weighed by the time that it stands for, as in all other readings (docs/concepts.md#rate).
+//! Loads amounts, such as CPU time, for PromQL's `rate`. Each profile is weighted by the time that it stands for, as in all other APIs
+//! (docs/concepts.md#rate).
 //!
-//! Values are read per process and per cell of time, and [`windows`] spreads them over the windows of the query. Cells are at multiples of
-//! their length since 1970, so queries with different steps see the same cells.
+//! Values are read per process and per *cell*, which is a time bucket of fixed length. [`windows`] spreads them over the windows of the
+//! query, such as `[5m]`. Cells start at multiples of their length since 1970, so queries with different steps see the same cells.
 
 mod windows;
 
@@ -35,15 +36,15 @@ const CELLS_MS: [i64; 10] = [
     6 * HOUR_MS,
     24 * HOUR_MS,
 ];
-/// The number of cells per window to aim for.
+/// The number of time buckets (cells) to aim for in each PromQL window, such as `[5m]`.
 const CELLS_PER_WINDOW: i64 = 12;
-/// If the range would have more cells than this, longer cells are used, up to the length of the window.
+/// If the range would have more time buckets (cells) than this, longer ones are used, up to the length of the PromQL window.
 const CELLS_MAX: i64 = 3000;
 /// `increase` warns if the durations of the profiles cover less than this fraction of the time that they represent.
 const MEASURED_MIN: f64 = 0.9;
 
-/// Returns the margin around the windows in which `rate` also reads pushes. An earlier profile can extend into the first window, and a
-/// later push determines how long the last profile counts.
+/// Returns how much extra time `rate` reads before its first window and after its last one. An earlier profile can extend into the first
+/// window, and a later push determines how long the last profile counts.
 pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
     load.window_ms().clamp(15 * MINUTE_MS, HOUR_MS)
 }
@@ -52,7 +53,8 @@ pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Resolution {
     cell_ms: i64,
-    /// If false, the processes that share a series of the result are weighed together.
+    /// If true, each process is read and weighted separately. If false, the processes that belong to the same result series are read as one
+    /// sum.
     by_process: bool,
 }
 
@@ -71,7 +73,8 @@ impl Resolution {
 }
 
 impl ProfileSource<'_> {
-    /// Loads the amount of each window for one type of amounts. Without durations or known pushes, it loads plain sums instead.
+    /// Loads the amount, such as the CPU time, that one profile type has in each PromQL window. If the durations or push times of the
+    /// profiles are unknown, it loads their plain sums instead.
     pub(super) async fn rates(
         &self,
         selected: &SelectedMetric,
@@ -126,7 +129,8 @@ impl ProfileSource<'_> {
         Ok(())
     }
 
-    /// Computes the weighted amount of each window at one resolution. Returns `None` if no profile is known to have a duration.
+    /// Computes the amount in each PromQL window, with each profile weighted by the time that it stands for. Returns `None` if no profile
+    /// is known to have a duration.
     async fn window_amounts(
         &self,
         selected: &SelectedMetric,
@@ -136,7 +140,7 @@ impl ProfileSource<'_> {
     ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
         let cell_ms = resolution.cell_ms;
         let margin = margin_ms(load);
-        // Values are read in whole cells, so the range of the pushes is aligned to cells too.
+        // Values are read in whole time buckets of `cell_ms`, so align the range for the push times to these buckets too.
         let visible = self.visible_range(load.after - margin - cell_ms, cell_end(load.until + margin, cell_ms));
         let whole =
             |range: TimeRange| TimeRange::new(TimestampMs(cell_end(range.start().0 - 1, cell_ms) + 1), range.end());
@@ -166,7 +170,7 @@ impl ProfileSource<'_> {
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let names = self.group_by(metric, load, &selection, known).await?;
         let sample_labels = pushes.sample_labels.names();
-        // The coverage query already returns the total of each process. If the query needs nothing finer, the profiles are not read a
+        // The query for push times has already returned the total of each process. If nothing finer is needed, do not read the profiles a
         // second time.
         let has_totals =
             !metric.has_function() && names.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
@@ -212,22 +216,23 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
     pushes.label_names().into_iter().filter(is_key).filter_map(named).collect()
 }
 
-/// Turns the values of cells into the amounts of windows.
+/// Converts values that were read per time bucket into the amount in each PromQL window.
 #[derive(Debug)]
 struct Weighing {
-    /// The stored names of the labels that identify a cohort.
+    /// The stored names of the labels that identify a cohort, which is a set of processes whose values are read as one sum.
     keys: Vec<String>,
     /// The exposed names of the labels that the query needs, except `function`.
     wanted: Vec<String>,
-    /// The exposed names of the labels that were read only to find the cohort.
+    /// The PromQL names of the labels that were read only to find out which processes sent a series. They are removed from the result.
     unwanted: Vec<String>,
-    /// If true, the values are the totals from the coverage query, and no samples were read.
+    /// If true, the values are the profile totals that came with the push times, and no samples were read.
     has_totals: bool,
     cell_ms: i64,
     samples_max: usize,
 }
 
-/// The values that one cohort contributes to a series, each at the end of its cell.
+/// A set of processes that are read as one sum, and the values that they contribute to a series. Each value is stamped with the end of its
+/// time bucket.
 type Contribution<'a> = (&'a Cohort, Arc<[Point]>);
 
 impl Weighing {
@@ -246,7 +251,7 @@ impl Weighing {
             members.into_iter().map(|(key, members)| (key, spans.cohort(&members, self.cell_ms))).collect();
         let mut contributions: BTreeMap<Labels, Vec<Contribution<'_>>> = BTreeMap::new();
         for series in values {
-            // A series has no cohort if its process began to push after the coverage query. Such a series is skipped.
+            // A series belongs to no known process if that process began to push after the push times were read. Such a series is skipped.
             if let Some(cohort) = cohorts.get(&pushes.process_of(&series.labels).only(&self.keys)) {
                 contributions.entry(series.labels.without(&self.unwanted)).or_default().push((cohort, series.points));
             }
@@ -274,8 +279,8 @@ impl Weighing {
         Ok(all)
     }
 
-    /// Returns the profile totals of a process, as far as the sample query has not already read them. The totals of empty profiles are
-    /// included, so that an idle process gets the rate 0.
+    /// Returns the totals of a process's profiles as points. Totals other than 0 are included only if `has_totals` is set, because the
+    /// samples provide them otherwise. Totals of 0 are included so that an idle process gets the rate 0.
     fn totals(&self, pushes: &Pushes, process: &Process) -> Arc<[Point]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&ActivePeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };

@@ -1,7 +1,8 @@
-//! Loads states, such as memory in use. A series that is absent from a push of its process gets the value 0 at the time of that push.
+//! Loads states (gauge-like values), such as memory in use. If a process pushes a profile that lacks one of its series, that series gets
+//! the value 0 at that time.
 //!
-//! Which series exist is decided for each window from its own content, so that instant and range queries agree. A series exists if it
-//! occurs in the window. A process without any such series has one of zeros, if the selector determines its labels.
+//! A series exists in a PromQL window only if it has a sample in that window, so that instant and range queries agree. If a process has no
+//! series in a window, it gets one series of zeros. That requires a selector which determines the labels of this series.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +26,8 @@ impl ProfileSource<'_> {
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let single = LoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
-            // There are too many single samples. Fall back to sums without zeros, which is safe because this query only adds up the
-            // samples.
+            // There are too many samples to read them one by one. Read their sums instead, and add no zeros. This query only adds up the
+            // samples, so the result is the same.
             Err(error) if error.code == ErrorCode::ResourceExhausted && single != *load => {
                 self.load_metric(selected, load).await
             }
@@ -41,7 +42,8 @@ impl ProfileSource<'_> {
         load: &LoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
-        // The pushes are read first. Otherwise a push that arrives in between would get zeros.
+        // Read the push times before the values. In the other order, a push that arrives in between would seem to have no values, and would
+        // get zeros.
         let count_gaps = || self.caller.excluded.lock().len();
         let before = count_gaps();
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
@@ -65,7 +67,7 @@ impl ProfileSource<'_> {
 /// The parameters for filling the gaps of state series with zeros.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
-    /// Pushes up to this time are outside of all windows.
+    /// Pushes up to this time, in Unix milliseconds, are too early for every window of the query.
     after: i64,
     window_ms: i64,
     /// Whether the selector is inside a subquery. A subquery combines many windows, so it needs the zeros of all of them.
@@ -126,10 +128,12 @@ impl Filling {
         senders
     }
 
-    /// Adds a zero for each push that has no sample in this series. For `unless`, see [`Presence::unless`].
+    /// Adds a zero at each time in `pushes` at which `series` has no sample. If `unless` is set, the series also exists in every window
+    /// that contains none of these times ([`Presence::unless`]).
     fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
         let presence = Presence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
-        // A zero is needed only if it shares a window with a sample. Leaving out the others keeps rare functions small.
+        // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
+        // rarely seen functions small.
         let is_needed = |at: i64| {
             self.in_subquery
                 || presence.unless.is_some()

@@ -35,8 +35,8 @@ impl ProfileSource<'_> {
         if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
             return Ok(value_kinds);
         }
-        // A few clients declare their own types as states. A label query finds the candidate types cheaply, and a coverage query then
-        // confirms each one.
+        // A few clients declare that their custom profile types hold states, like memory in use. A cheap label query finds the types that
+        // may be declared so. Reading the pushes of each type then confirms it.
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
@@ -55,10 +55,11 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Returns a warning if a PromQL function is applied to profile types with the wrong kind of value.
+/// Returns a warning if a PromQL function gets profile types with the wrong kind of value. A type holds either amounts, such as CPU time,
+/// or states, such as memory in use.
 ///
-/// Functions of states leave out amounts, and fail if no other type remains. `rate` and `increase` keep states, because rules that were
-/// written for an earlier release must not begin to fail.
+/// For a function that requires states, the types with amounts are removed, and it is an error if no type remains. `rate` and `increase`
+/// require amounts but keep the types with states, because rules written for an earlier release must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
     demand: KindRequirement,

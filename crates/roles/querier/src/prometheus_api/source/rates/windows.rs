@@ -1,4 +1,4 @@
-//! Spreads the values of profiles over the time that they stand for, and adds up what falls into each window.
+//! Spreads the values of profiles over the time that they stand for, and adds up what falls into each PromQL window, such as `[5m]`.
 //!
 //! The computation does not depend on which processes share a series. So the rates of pods that start and stop add up correctly.
 
@@ -14,21 +14,24 @@ const DELIVERY_MS: i64 = 15_000;
 const HANDOVER_MS: i64 = 1000;
 /// Profiles count as filling a window if they cover all but `1 / JITTER_PARTS` of it, because push intervals vary a little.
 const JITTER_PARTS: i64 = 50;
-/// The maximum number of active periods per cohort and cell. More periods are replaced by their average, which bounds the work per value.
+/// The maximum number of runs of pushes over which one value of a time bucket is spread. More runs are replaced by their average, which
+/// bounds the computation per value.
 const PORTIONS_MAX: usize = 16;
-/// Amounts are added as integers in units of 2^-40. The amount of a window then does not depend on where other windows cut it.
+/// Amounts are added as fixed-point integers in units of 2^-40. Integer addition is exact, so a window's amount is the same however the
+/// edges of other windows divide it.
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
 
-/// An active period, and the time `(from, until]` over which its value is spread.
+/// A run of consecutive pushes of one process, and the time `(from, until]` over which their total value is spread.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     first_ms: i64,
     last_ms: i64,
     from: i64,
     until: i64,
-    /// Like `until`, but without the extension for a next profile that has not arrived yet.
+    /// The end of the time that the received profiles stand for. `until` can be later, because it is extended while the next profile is
+    /// still expected.
     known_until: i64,
-    /// The time in which the value accrued.
+    /// For how many milliseconds the profiler was measuring. It is less than `until - from` if there are gaps between the profiles.
     measured_ms: f64,
     sum: i64,
 }
@@ -39,17 +42,19 @@ impl Span {
         // Profiles without a duration count in full at their own times.
         let is_timed = period.held_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
-        // Durations are whole nanoseconds. Rounding to them removes the error of the weight, so that round rates stay round.
+        // Profile durations are whole nanoseconds. Rounding to nanoseconds removes the floating-point error of `weight`, so that a rate of
+        // exactly 1 does not become 0.999….
         let measured_ms = ((until - from) as f64 * 1e6 / period.weight).round().max(1.0) / 1e6;
         Self { first_ms, last_ms, from, until, known_until: until, measured_ms, sum }
     }
 
-    /// Returns the factor that scales the measured value to the whole time `(from, until]`.
+    /// Returns the factor that extrapolates the measured value to the whole time `(from, until]`. For example, it is 6 if 10 seconds of a
+    /// minute were profiled.
     fn weight(&self) -> f64 {
         (self.until - self.from) as f64 / self.measured_ms
     }
 
-    /// Replaces the spans of one process by a single one with the same amount. There must be at least one.
+    /// Merges several runs of pushes of one process into a single run with the same weighted total. `spans` must not be empty.
     fn join(spans: &[Self]) -> Self {
         let from = spans.iter().fold(i64::MAX, |from, span| from.min(span.from));
         let until = spans.iter().fold(i64::MIN, |until, span| until.max(span.until));
@@ -59,19 +64,19 @@ impl Span {
     }
 }
 
-/// Pairs each span with its share of the total of all spans. If the total is 0, the shares are equal.
+/// Pairs each run of pushes with its share of the total value of all runs. If the total is 0, the shares are equal.
 fn shares(spans: &[Span]) -> impl Iterator<Item = (&Span, f64)> {
     let size = |span: &Span| (span.sum as f64).abs();
     let total: f64 = spans.iter().map(size).sum();
     spans.iter().map(move |span| (span, if total > 0.0 { size(span) / total } else { 1.0 / spans.len() as f64 }))
 }
 
-/// Returns the average of a property of the spans, weighted by their totals.
+/// Returns the average of the property `of` over runs of pushes. Each run is weighted by its total value.
 fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
     shares(spans).map(|(span, share)| of(span) * share).sum()
 }
 
-/// The spans of each process, in the order of the processes.
+/// The runs of consecutive pushes of each process, in the order of the processes.
 #[derive(Debug)]
 pub(super) struct Spans(Vec<Vec<Span>>);
 
@@ -105,7 +110,7 @@ impl Spans {
         self.0.iter().flatten()
     }
 
-    /// Returns the times of the first and the last push that reach into the range of the windows.
+    /// Returns the times of the first and the last push whose profile counts in the time that the PromQL windows cover.
     pub(super) fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
         let start = *windows.edges.first()?;
         let end = *windows.edges.last()?;
@@ -113,7 +118,7 @@ impl Spans {
         Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
     }
 
-    /// Combines the processes with the indices `members` into one cohort, whose values are read as one sum per cell.
+    /// Combines the processes with the indices `members`, whose values are read as one sum per time bucket of `cell_ms`.
     pub(super) fn cohort(&self, members: &[usize], cell_ms: i64) -> Cohort {
         let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
         let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
@@ -131,7 +136,8 @@ fn service_of(process: &Process) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
-/// A part of the value of a cell. Each millisecond in `(from, until]` gets the value divided by `divisor`.
+/// Describes how a part of one time bucket's value is spread over time. Each millisecond in `(from, until]` gets the bucket's value divided
+/// by `divisor`.
 #[derive(Clone, Copy, Debug)]
 struct Portion {
     cell: i64,
@@ -141,7 +147,8 @@ struct Portion {
 }
 
 impl Portion {
-    /// Divides a value among the spans of each process in its cell, in proportion to their totals.
+    /// Divides the value of the time bucket `cell` among the runs of pushes in it, in proportion to their totals. `processes` has the runs
+    /// of each process.
     fn of_cell(cell: i64, processes: &[&[Span]]) -> Vec<Self> {
         let mut spans = processes.concat();
         if spans.len() > PORTIONS_MAX {
@@ -162,18 +169,18 @@ impl Portion {
         vec![Self { cell, from, until: from + length as i64, divisor: length / mean(&spans, Span::weight) }]
     }
 
-    /// Returns the amount up to a time, in fixed point.
+    /// Returns how much of `value` this portion has contributed by `time_ms`, multiplied by `FIXED_ONE`.
     fn accrued(&self, value: f64, time_ms: i64) -> i128 {
         let elapsed = time_ms.clamp(self.from, self.until) - self.from;
         (value * elapsed as f64 / self.divisor * FIXED_ONE) as i128
     }
 }
 
-/// Processes whose values are known only as one sum per cell.
+/// A set of processes whose values are read only as one sum per time bucket of `cell_ms`.
 #[derive(Debug)]
 pub(super) struct Cohort {
     cell_ms: i64,
-    /// Sorted by cell.
+    /// How the value of each time bucket is spread over time, sorted by bucket.
     portions: Vec<Portion>,
 }
 
@@ -185,18 +192,20 @@ impl Cohort {
     }
 }
 
-/// The windows of a query.
+/// The time windows over which a PromQL query computes rates, one for each evaluation time.
 #[derive(Debug)]
 pub(super) struct Windows {
     /// The starts and ends of all windows, ascending.
     edges: Vec<i64>,
-    /// For each window, its step and the indices of its two edges.
+    /// For each window: its evaluation time, and the indices of its start and its end in `edges`.
     windows: Vec<(i64, usize, usize)>,
 }
 
 impl Windows {
-    /// Builds the windows of a query. A window that begins before the first profile is moved forward if its profiles cover its whole
-    /// length. So five one-minute profiles give their full rate in a five-minute window, wherever the first one begins.
+    /// Builds one window of `window_ms` for each evaluation time in `ends`.
+    ///
+    /// A window that begins before its first profile is shifted to begin with that profile, if its profiles are long enough to fill it. So
+    /// five one-minute profiles give their full rate in a five-minute window, wherever the first one begins.
     pub(super) fn new(ends: Steps, window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
@@ -224,10 +233,10 @@ impl Windows {
         Self { edges, windows }
     }
 
-    /// Returns one point per window that overlaps any value: the time of its step, and its amount. The time of an input value only
-    /// identifies its cell.
+    /// Returns the evaluation time and the amount of each window into which any value falls. The timestamp of an input value only
+    /// identifies its time bucket.
     pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, Point)>) -> Vec<Point> {
-        // For each edge, the amount and the number of portions since the previous edge.
+        // For each window boundary in `edges`: the amount since the previous boundary, and how many parts of values have contributed to it.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
         for (cohort, (time_ms, value)) in values {
             for portion in cohort.portions_at(time_ms) {
