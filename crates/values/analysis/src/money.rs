@@ -33,7 +33,7 @@ pub struct YearlyCost {
 }
 
 impl Prices {
-    /// Creates prices from the limits of a tenant. A negative price counts as no price.
+    /// Creates prices from the `pricing.*` settings in a tenant's limits. A negative price counts as no price.
     pub fn new(core_hour: f64, gib_hour: f64, currency: &str) -> Self {
         let currency: String = currency.trim().chars().filter(|char| !char.is_control()).collect();
         let known = SIGNS.iter().find(|(code, sign)| code.eq_ignore_ascii_case(&currency) || *sign == currency);
@@ -69,7 +69,7 @@ impl Prices {
         YearlyCost { per_year, text }
     }
 
-    /// The sentence that must be shown with every cost. Empty if nothing has a price.
+    /// Returns the sentence that states the assumed prices. It must be shown with every cost. Empty if nothing has a price.
     pub fn assumption(&self) -> String {
         if self.text.is_empty() { String::new() } else { format!("Costs assume {}.", self.text) }
     }

@@ -1,8 +1,8 @@
-//! The API responses that guide a user from an alert to a line of code: the overview of a service, the samples of a
-//! trace, and the reason for an empty result (docs/design/overview.md).
+//! The API responses that guide a user from an alert to a line of code (docs/design/overview.md). They are the overview of a service, the
+//! samples of a trace, and the reason for an empty result.
 //!
-//! The server writes every sentence, and includes a reference to the profiles that support it. Clients turn these
-//! references into links, commands or tool calls.
+//! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
+//! turn these references into links, commands or tool calls.
 
 pub mod level;
 pub mod request_id;
@@ -27,17 +27,19 @@ pub struct Overview {
     pub from_ms: i64,
     /// The end of the range that was read.
     pub until_ms: i64,
-    /// The open findings of the service, regardless of the range.
+    /// The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on
+    /// the requested range.
     pub findings: Vec<Finding>,
-    /// The newest releases of the service, with their verdicts.
+    /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
-    /// Notable changes in the range that are not findings. Unlike findings, they have not passed a statistical test.
+    /// Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a
+    /// statistical test.
     pub leads: Vec<Lead>,
-    /// Each kind of measurement that the service sends.
+    /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
     pub kinds: Vec<KindOverview>,
     /// The costliest endpoints.
     pub endpoints: Vec<LabelCosts>,
-    /// The costliest pods, or else instances or hosts.
+    /// The costliest pods. If the profiles have no pod label, instances or hosts are listed instead.
     pub pods: Vec<LabelCosts>,
     /// Instructions for enabling the kinds of profile that the service does not send.
     pub missing: Vec<MissingKind>,
@@ -50,15 +52,15 @@ pub struct Overview {
 pub struct Destination {
     /// The value of `service_name`. Empty for all services.
     pub service: String,
-    /// The name of the kind of measurement.
+    /// The name of the kind of measurement, such as `cpu` or `memory`.
     pub kind: String,
     /// Additional label matchers, without braces.
     pub labels: String,
     /// Label matchers that select a baseline when used in place of `labels`. Empty if no comparison is intended.
     pub baseline: String,
-    /// The stack filter to apply.
+    /// The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code.
     pub stacks: String,
-    /// The function to look at. It can be empty.
+    /// The name of the function that the client should point the user to. Empty if the reference is not about one function.
     pub function: String,
     /// Start of the range.
     pub from_ms: i64,
@@ -66,53 +68,54 @@ pub struct Destination {
     pub until_ms: i64,
 }
 
-/// A notable change or wait that is worth investigating.
+/// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Lead {
-    /// `spike`, `rise`, `growth`, `waiting` or `release`.
+    /// What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`.
     pub kind: String,
-    /// One sentence of plain text, which contains the name in `to.function`.
+    /// One sentence of plain text that describes what was noticed. It contains the function name from `to.function`.
     pub text: String,
     /// The costliest line of the function in `to.function`.
     pub place: Option<Place>,
-    /// The profiles that support the sentence.
+    /// A reference to the profiles that show what `text` describes.
     pub to: Destination,
 }
 
-/// One kind of measurement of a service.
+/// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindOverview {
-    /// The topic to which the measurement belongs.
+    /// The category of the measurement, such as CPU, waiting or memory.
     pub topic: Topic,
     /// The display name of the measurement.
     pub title: String,
     /// The rate, average or sum over the whole range.
     pub total: Reading,
-    /// The length of a step.
+    /// The duration of one time step of `series`, in milliseconds.
     pub step_ms: i64,
-    /// The start of each step.
+    /// The start of each time step of `series`, in Unix milliseconds.
     pub timestamps: Vec<i64>,
-    /// The value in each step, or `None` for a step without profiles.
+    /// The value in each time step, or `None` for a step without profiles.
     pub series: Vec<Option<f64>>,
-    /// The median of the same range a day earlier, or else of the first third of this range. `None` with too few profiles.
+    /// The usual value of `series`. It is the median of the same range a day earlier or, failing that, of the first third of this range.
+    /// `None` if there are too few profiles.
     pub usual: Option<f64>,
     /// The periods in which the series differs from `usual`, the largest difference first.
     pub deviations: Vec<Deviation>,
-    /// The costliest functions of the service's own code, each including the libraries that it calls. If no own code is
-    /// found, all functions are considered.
+    /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
+    /// the function calls. If no such function is found, all functions are considered.
     pub functions: Vec<PlacedFunction>,
     /// A reference to all profiles of this measurement.
     pub to: Destination,
 }
 
-/// A function with its own cost and its costliest source line.
+/// A function with its cost and its costliest source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlacedFunction {
     /// The name of the function.
     pub function: String,
     /// The costliest line of the function.
     pub place: Option<Place>,
-    /// The cost of the function, in the unit of the reading.
+    /// The cost of the function, in the same unit as the total of its measurement, such as cores.
     pub value: f64,
     /// `value` formatted for display.
     pub text: String,
@@ -123,7 +126,7 @@ pub struct PlacedFunction {
 pub struct LabelCosts {
     /// The label value that identifies the endpoint or pod.
     pub value: String,
-    /// The cost in each kind of measurement in which the endpoint or pod occurs, in the order of `kinds`.
+    /// The cost of the endpoint or pod in each kind of measurement that has samples of it. The order is that of `kinds` in the overview.
     pub costs: Vec<KindCost>,
 }
 
@@ -143,7 +146,7 @@ pub struct KindCost {
 pub struct MissingKind {
     /// The value of `service_name`.
     pub service: String,
-    /// The topic for which the service has no profiles.
+    /// The category of measurement, such as waiting or memory, for which the service has no profiles.
     pub topic: Topic,
     /// How to enable these profiles in the service's SDK. Backticks enclose code.
     pub text: String,
@@ -158,11 +161,11 @@ pub struct TraceReport {
     pub span_id: String,
     /// A summary of the samples, or the reason why none were found.
     pub summary: String,
-    /// The samples of the request, by service and kind of measurement. CPU time comes first, and within a kind the
-    /// largest part.
+    /// The samples of the request, with one entry per service and kind of measurement. Entries for CPU time come first. Within a kind, the
+    /// largest entry comes first.
     pub parts: Vec<TracePart>,
-    /// What the request's pods were waiting for at that time. If the request has no samples, what services waited for
-    /// in the whole range.
+    /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
+    /// services waited for in the whole range.
     pub waits: Vec<Lead>,
     /// The services among those examined that do not record waiting time.
     pub missing: Vec<MissingKind>,
@@ -185,7 +188,7 @@ pub struct TracePart {
     pub first_ms: i64,
     /// The sum of the samples, formatted for display.
     pub text: String,
-    /// The costliest functions of the service's own code.
+    /// The costliest functions of the service's own code, as opposed to libraries and the runtime.
     pub functions: Vec<PlacedFunction>,
     /// A reference to the profiles with these samples.
     pub to: Destination,
@@ -194,7 +197,8 @@ pub struct TracePart {
 /// The response of `/api/v1/readings/why-empty`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct EmptyReason {
-    /// `no_type`, `no_label`, `no_match` or `no_samples`. Empty if the service has no profiles in the range, or the selection has some.
+    /// A code for why the query result is empty: `no_type`, `no_label`, `no_match` or `no_samples`. The code is empty in two cases: the
+    /// service has no profiles at all in the range, or the query does match profiles.
     pub reason: String,
     /// The reason in a few sentences of plain text. Backticks enclose code.
     pub text: String,

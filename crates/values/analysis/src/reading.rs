@@ -1,8 +1,12 @@
-//! Computes *readings*: the rate, average or sum that is shown for a selection and for each of its groups
+//! Computes *readings*: the rate, average or sum that is shown for the selected profiles and for each group-by group
 //! (docs/concepts.md#rate).
 //!
-//! This is the only place with these rules. The input is the pushes of each process. `periods` decides how much time each push stands for.
-//! `series` spreads the values over the steps of a chart. `weight_groups` applies the same weights to tables of functions.
+//! No other module implements these rules. The input says when each process pushed profiles, and how large their values were. The
+//! submodules do the following:
+//!
+//! - `periods` decides how much time each push represents, and derives a weight from that.
+//! - `series` spreads the values over the time steps of a chart.
+//! - `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
 mod steps;
@@ -33,35 +37,35 @@ use crate::amount::{format_reading, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
-/// If profiles cover less than this fraction of the range, the reading gets a note.
+/// If profiles cover less than this fraction of the queried range, the result carries a warning.
 const COVERED_PART_MIN: f64 = 0.8;
-/// The reading also gets a note if the profiles last less than this fraction of the time that they represent. A scrape
-/// of 30 s every five minutes is above the threshold.
+/// A result carries a warning if the profiler ran for less than this fraction of the time that its profiles represent. Profiling for 30 s
+/// every five minutes is 10 %, and so gets no warning.
 const PROFILED_PART_MIN: f64 = 0.09;
 
 /// How the value of a [`Reading`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Measure {
-    /// An amount per second of the time that has profiles.
+    /// An amount, such as CPU time, per second. Only the time that is covered by profiles counts.
     Rate,
-    /// A state, such as memory in use, averaged over the pushes of each process and then over the processes.
+    /// The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes.
     Average,
-    /// The plain sum, for amounts without a duration.
+    /// The plain sum. It is used for amounts, such as CPU time, whose profiles have no duration.
     #[default]
     Sum,
 }
 
-/// The rate, average or sum of a selection or of one of its groups.
+/// The rate, average or sum of all selected profiles, or of one group of them in a group-by query.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reading {
     /// The exact sum of the stored values.
     pub sum: i64,
-    /// Number of pushes, including those in which the group is absent.
+    /// The number of pushed profiles. For a group, this includes the profiles of the group's processes that have no samples of the group.
     pub profiles: u64,
-    /// The time that these profiles cover.
+    /// How many seconds of the range the profiles cover.
     pub seconds: f64,
-    /// The sum of the durations that the profiles themselves state. It is not sent to clients.
+    /// The sum of the durations that are recorded in the profiles, in seconds. It is not sent to clients.
     #[serde(skip)]
     pub profiled_seconds: f64,
     /// The average number of processes that ran at once during `seconds`.
@@ -74,7 +78,7 @@ pub struct Reading {
     pub value_unit: String,
     /// `value` formatted for display.
     pub text: String,
-    /// The value of one process while it runs.
+    /// The rate, average or sum per process. A rate counts only the time in which the process ran.
     pub per_process: f64,
     /// The value of all processes added up.
     pub together: f64,
@@ -82,8 +86,8 @@ pub struct Reading {
     pub first_ms: i64,
     /// When the last profile began; 0 without profiles.
     pub last_ms: i64,
-    /// The yearly cost of `together`, if the measurement has a price. It is set only for the total and the groups of a
-    /// report.
+    /// The yearly cost of the usage in `together`, if the measurement has a price. It is set only for the total and the groups in a
+    /// response of `/api/v1/readings`.
     #[serde(flatten)]
     pub cost: Option<YearlyCost>,
 }
@@ -114,24 +118,28 @@ impl Note {
     }
 }
 
-/// The pushes of one process for one profile type.
+/// What one process pushed for one profile type: when it pushed, and the sums of its profiles.
 #[derive(Clone, Debug)]
 pub struct Process {
-    /// The labels of the process, without sample labels and without the labels of the profile type.
+    /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
+    /// profile type, are left out.
     pub labels: Labels,
     /// The periods in which the process pushed profiles, oldest first.
     pub periods: Vec<ActivePeriod>,
-    /// The index of the profile type among those that were read.
+    /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
     groups: Vec<GroupSums>,
-    /// The weight of each of the process's snapshots in an average.
+    /// The weight of each of the process's profiles when a snapshot value, such as memory in use, is averaged.
     snapshot_weight: f64,
-    /// The fraction of the process's profiles that sampling rules keep.
+    /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
     kept_share: f64,
 }
 
-/// The processes that have the same values for the group-by labels. Sample labels, which differ within one push, are ignored here. A
-/// group's average is taken over all pushes of its cohorts, including those in which the group has no samples.
+/// A set of processes that have the same values for the group-by labels. Labels that differ between the samples of one push, such as
+/// `handler`, are ignored here.
+///
+/// A cohort provides the divisor of an average. For example, the average of `handler="cart"` is taken over all pushes of the cohort,
+/// including those without samples of that handler.
 #[derive(Debug, Default)]
 struct Cohort {
     processes: Vec<usize>,
@@ -140,15 +148,16 @@ struct Cohort {
     process_ms: f64,
     profiled_seconds: f64,
     spans: Vec<(i64, i64)>,
-    /// Whether a sample label splits the cohort into several groups.
+    /// Whether the query groups by a label that differs between the samples of one push, such as `handler`. The cohort's samples can then
+    /// belong to several groups.
     is_split: bool,
     process_ms_by_step: OnceLock<Vec<f64>>,
 }
 
-/// The processes and cohorts that contribute to one group.
+/// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of the [`Cohort`]s that they belong to.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Indexes of a process and of one of its groups.
+    /// Pairs of an index into `Readings::processes` and an index into that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
 }
@@ -159,33 +168,34 @@ impl GroupTally {
     }
 }
 
-/// The parameters of the query whose readings are computed.
+/// The query parameters that are needed to compute rates and averages.
 #[derive(Clone, Debug)]
 pub struct ReadingScope {
     /// One of the profile types that were read. All of them have the same meaning and unit.
     pub profile_type: ProfileType,
-    /// The range and its steps.
+    /// The queried time range, and its division into the time steps of a chart.
     pub steps: Steps,
     /// The labels that define the groups.
     pub group_by: Vec<String>,
-    /// The sample labels of the services that were read.
+    /// For each service that was read, the names of the labels that differ between the samples of one push, such as `handler`.
     pub sample_labels: SampleLabels,
 }
 
-/// The readings of one selection.
+/// The rates, averages or sums of the profiles that one query selects: in total, per group-by group, and over time.
 #[derive(Debug)]
 pub struct Readings {
     measure: Measure,
     unit: String,
     rate_unit: String,
-    /// Converts an amount per second to `rate_unit`.
+    /// The factor that converts a stored value per second to `rate_unit`. For example, it is 1e-9 for nanoseconds per second to cores.
     rate_scale: f64,
     steps: Steps,
     sample_labels: SampleLabels,
     /// Number of profile types that were read.
     parts: usize,
     processes: Vec<Process>,
-    /// The time spans in which the selection has profiles. Every rate is divided by their total length.
+    /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
+    /// length of these spans.
     spans: Vec<(i64, i64)>,
     covered_ms_by_step: OnceLock<Vec<f64>>,
     cohorts: Vec<Cohort>,
@@ -194,9 +204,11 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// Computes the readings from the pushes of each profile type.
+    /// Computes the rates, averages or sums. `parts` has one entry per profile type, which says when each process pushed and what its
+    /// profiles add up to.
     ///
-    /// To correct for sampling rules, group the pushes by [`label_name::SAMPLED_BY`] after the labels of the scope.
+    /// The result can be corrected for profiles that sampling rules have dropped. For that, `parts` must be grouped by the labels in
+    /// `scope.group_by`, followed by [`label_name::SAMPLED_BY`].
     pub fn new(parts: Vec<Coverage>, scope: ReadingScope) -> Self {
         let ReadingScope { profile_type, steps, group_by, sample_labels } = scope;
         let are_states = is_state(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
@@ -205,7 +217,8 @@ impl Readings {
         for (part, coverage) in parts.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                // Some entries are not real processes, but a pool of similar processes or an hourly sum. A label carries their weight.
+                // Some entries are not single processes, but precomputed sums: over many similar processes (a pool), or over an hour. A
+                // label of such an entry holds the weight of its profiles.
                 let weights =
                     [POOL_LABEL, label_name::HOURLY].map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
@@ -259,13 +272,14 @@ impl Readings {
         let mut numbers = HashMap::new();
         for (at, process) in self.processes.iter().enumerate() {
             let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
-            // Internal labels are missing from the labels of a process. They are the same for all its series of one
-            // type, so read them from its first group.
+            // Returns the process's value for one group-by label. Internal labels are not in `process.labels`. They are equal in all series
+            // of one process and profile type, so take them from the process's first group.
             let value = |(position, name): (usize, &String)| {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
             };
-            // The outer `None` stands for a sample label, and the inner one for a label that the process lacks.
+            // In the key, `None` means that the label differs between the samples of one push. `Some(None)` means that the process lacks
+            // the label.
             let key: Vec<Option<Option<&str>>> = group_by.iter().enumerate().map(value).collect();
             let number = *numbers.entry(key).or_insert_with_key(|key| {
                 self.cohorts.push(Cohort { is_split: key.contains(&None), ..Cohort::default() });
@@ -283,8 +297,8 @@ impl Readings {
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
                 self.total.members.push((at, position));
-                // An empty profile has no sample labels. It lowers the averages of the other groups, but must not form
-                // a group that lacks the label.
+                // An empty profile has no samples, and so no per-sample labels such as `handler`. It counts as 0 in the average of each
+                // handler, but must not create an extra group without a handler.
                 if !group_by.is_empty() && (!cohort.is_split || sums.sums.iter().any(|(_, sum)| *sum != 0)) {
                     let tally = self.groups.entry(sums.group.clone()).or_default();
                     tally.members.push((at, position));
@@ -295,23 +309,23 @@ impl Readings {
         self.cohorts.iter_mut().for_each(|cohort| cohort.spans = unite(std::mem::take(&mut cohort.spans)));
     }
 
-    /// The reading of the whole selection.
+    /// Returns the rate, average or sum of all selected profiles.
     pub fn total(&self) -> Reading {
         self.read(&self.total)
     }
 
-    /// The reading of each group, sorted by group. Empty without group-by labels.
+    /// Returns the rate, average or sum of each group, sorted by the group's label values. Empty without group-by labels.
     pub fn groups(&self) -> Vec<(Group, Reading)> {
         self.groups.iter().map(|(group, tally)| (group.clone(), self.read(tally))).collect()
     }
 
-    /// The processes of the selection.
+    /// The processes that pushed the selected profiles.
     pub fn processes(&self) -> &[Process] {
         &self.processes
     }
 
-    /// Whether some entries are pools, which stand for many similar processes. Only rates can be computed from pools, and weight groups
-    /// cannot select their members.
+    /// Whether some of the processes are pools. A pool is a precomputed sum over many similar processes, which is treated as one process.
+    /// Only rates can be computed from pools, and a [`WeightGroup`] cannot select individual processes within a pool.
     pub fn has_pools(&self) -> bool {
         self.processes.iter().any(|process| process.labels.get(POOL_LABEL).is_some())
     }
@@ -348,8 +362,9 @@ impl Readings {
         notes
     }
 
-    /// Returns a note if the profiles last only a small part of the time. The rate assumes the same load between them. That is wrong for a
-    /// profiler that runs once per request, and the data cannot tell the two cases apart.
+    /// Returns a warning if the profiler ran for only a small part of the time. The rate assumes that the load between profiles equals the
+    /// load during them. That holds for a periodic profiler, but not for one that runs once per request. The data does not show which of
+    /// the two was used.
     fn note_short_profiles(&self) -> Option<Note> {
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
@@ -365,7 +380,8 @@ impl Readings {
         (sum < weighted * PROFILED_PART_MIN).then(|| Note::new("short_profiles", text()))
     }
 
-    /// Iterates over what each process contributed to a group in each of its active periods.
+    /// Iterates over the sums that make up one group. Each item is a process, one of its periods of consecutive pushes, and the group's sum
+    /// in that period.
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
@@ -380,13 +396,14 @@ impl Readings {
         if self.measure == Measure::Average { process.snapshot_weight } else { period.weight }
     }
 
-    /// Decides whether a group is shown as an average, a rate or a sum. Amounts get a rate if at least half of their
-    /// sum comes from profiles with a duration.
+    /// Decides whether a group is shown as an average, a rate or a sum. Snapshot values, such as memory in use, are always averaged. Other
+    /// values become a rate if at least half of their sum comes from profiles with a duration.
     fn measure_of(&self, tally: &GroupTally) -> Measure {
         if self.measure == Measure::Average {
             return Measure::Average;
         }
-        // Amounts with a duration count as positive and the others as negative, so the sign of the total shows the majority.
+        // Add the values of profiles that have a duration, and subtract those of the other profiles. The sign of the result shows which of
+        // the two make up most of the sum.
         let balance = |(_, period, sum): (_, &ActivePeriod, i64)| {
             i128::from(sum).abs() * if period.held_ms() > 0 { 1 } else { -1 }
         };
@@ -421,8 +438,8 @@ impl Readings {
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {
             Measure::Rate => {
-                // Dividing by the time of the whole selection, and not that of the group, makes the rates of all groups add up to the
-                // total.
+                // Divide by the time that all selected profiles cover, instead of the time that this group covers. The rates of the groups
+                // then add up to the total rate.
                 let [rate, per_process] =
                     [all_ms, process_ms].map(|ms| divide(weighted_sum * 1000.0, ms) * self.rate_scale);
                 (rate, per_process, rate)
@@ -462,11 +479,12 @@ impl Readings {
     }
 }
 
-/// Returns a note if profiles cover clearly less than the range.
+/// Returns a warning if profiles cover less than [`COVERED_PART_MIN`] of the queried range.
 pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) -> Option<Note> {
     let measure = match measure {
         Measure::Rate => "rate",
-        // Individual snapshots cover almost no time, so a note about their coverage would not be useful.
+        // A single snapshot, such as an uploaded heap profile, covers almost no time. A warning about that would not help, so require at
+        // least a second.
         Measure::Average if covered_ms >= 1000.0 => "average",
         Measure::Average | Measure::Sum => return None,
     };
@@ -475,7 +493,8 @@ pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) ->
     (covered_ms < range_ms * COVERED_PART_MIN).then(|| Note::new("partial_coverage", text))
 }
 
-/// Returns the unit of a type's rate, and the factor that converts an amount per second to it.
+/// Returns the unit in which a profile type's rate is shown, such as `cores`. Also returns the factor that converts a stored value per
+/// second to that unit.
 pub fn rate_unit(profile_type: &ProfileType) -> (String, f64) {
     let seconds = match profile_type.sample_unit.as_str() {
         "nanoseconds" => 1e-9,
@@ -486,7 +505,7 @@ pub fn rate_unit(profile_type: &ProfileType) -> (String, f64) {
         unit => return (format!("{unit}/s"), 1.0),
     };
     let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
-    // The name of the profile decides only if the sample type does not say what was measured.
+    // Generic sample types such as `samples` and `time` do not say whether CPU time was measured. Only for those, check the profile's name.
     let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time")
         && !profile_type.period_type.starts_with("wall");
     let is_cpu = is_cpu(&profile_type.sample_type) || (is_unnamed && is_cpu(&profile_type.name));

@@ -1,9 +1,10 @@
-//! Formats the explanation of a reading, so that the command line and the MCP tools use the same text.
+//! Formats the text that explains a rate, average or sum, so that the command line and the MCP tools use the same wording.
 
 use crate::amount::{format_count_with_noun, format_reading, format_value};
 use crate::reading::{Measure, Reading};
 
-/// Up to this average number of processes, a state is presented as that of one process. Restarts make processes overlap briefly.
+/// If at most this many processes ran at once on average, a value such as memory in use is presented as that of one process. The limit is
+/// above 1 because processes overlap briefly during a restart.
 const ONE_PROCESS_MAX: f64 = 1.05;
 
 /// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
@@ -31,7 +32,8 @@ pub fn is_average_of_several(reading: &Reading) -> bool {
     reading.measure == Measure::Average && reading.processes > ONE_PROCESS_MAX
 }
 
-/// Returns a cost as a whole number in the unit of the profile type: the average of a state, and the sum of anything else.
+/// Returns a cost as a whole number in the unit of the profile type, such as bytes or nanoseconds. For an average, such as memory in use,
+/// that is `value` rounded. For a rate or a sum, it is `sum`.
 pub fn to_stored_unit(measure: Measure, sum: i64, value: f64) -> i64 {
     if measure == Measure::Average { value.round() as i64 } else { sum }
 }

@@ -1,12 +1,12 @@
-//! Reads the runs of real programs in `testdata`. `record-runs.py` and `record-verdicts.py` in `scripts/generate` have recorded them
-//! on a busy machine.
+//! Reads test data: profiles of real programs, which are stored in `testdata`. They were recorded on a busy machine by `record-runs.py` and
+//! `record-verdicts.py` in `scripts/generate`.
 
 use std::io::Read as _;
 
 /// The stacks of one profile, with their stored values.
 pub(crate) type RecordedRun = Vec<(String, i64)>;
 
-/// Returns the runs of a build, in the order in which they were recorded.
+/// Returns one profile for each recorded run of the test program's build named `build`, in the order of recording.
 pub(crate) fn read_runs(build: &str) -> Vec<RecordedRun> {
     read_recording(&format!("runs/{build}"))
 }

@@ -1,6 +1,6 @@
-//! The responses of `/api/v1/readings`: the rate, average or sum of a selection, by group, over time and by function.
+//! The responses of `/api/v1/readings`: the rate, average or sum of the selected profiles, by group, over time and by function.
 //!
-//! The server writes these types and the clients read them. A part that the request did not include is empty.
+//! The server writes these types and the clients read them. Fields that the request did not ask for are empty.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::reading::{Measure, Note, Reading};
 /// The response of `/api/v1/readings`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Report {
-    /// The IDs of the stored types that were read. Empty if the requested kind, such as `memory`, matched no profiles.
+    /// The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles.
     pub profile_types: Vec<String>,
     /// The unit of all sums.
     pub unit: String,
@@ -23,18 +23,18 @@ pub struct Report {
     pub from_ms: i64,
     /// The end of the range that was read.
     pub until_ms: i64,
-    /// The reading of the whole selection.
+    /// The rate, average or sum of all selected profiles.
     pub total: Reading,
-    /// The groups, largest value first.
+    /// One row for each combination of values of the `groupBy` labels, largest value first.
     #[serde(default)]
     pub groups: Vec<GroupRow>,
     /// The number of groups before the limit was applied.
     #[serde(default)]
     pub groups_found: usize,
-    /// The length of a step. It is 0 if no series was requested.
+    /// The duration of one time step of `series`, in milliseconds. It is 0 if no series was requested.
     #[serde(default)]
     pub step_ms: i64,
-    /// The start of each step.
+    /// The start of each time step of `series`, in Unix milliseconds.
     #[serde(default)]
     pub timestamps: Vec<i64>,
     /// The value of the selection from each timestamp until `step_ms` later, or `None` for a step without profiles.
@@ -59,16 +59,17 @@ pub struct Report {
     /// included if functions are requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unnamed_binaries: Vec<BinaryRow>,
-    /// The function and its callers, in preorder. Empty if the function has no cost.
+    /// The requested function and the tree of its callers, as rows in preorder. Empty if the function has no cost.
     #[serde(default)]
     pub callers: Vec<CallRow>,
-    /// The function and its callees, in preorder. Without a function, it is the whole tree below a root named `total`.
+    /// The requested function and the tree of its callees, as rows in preorder. If the request names no function, it is the whole call tree
+    /// below a root named `total`.
     #[serde(default)]
     pub callees: Vec<CallRow>,
-    /// The lines of the function, by file and line.
+    /// The cost of each source line of the requested function, sorted by file and line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<LineRow>,
-    /// The costliest line of each function, by its name.
+    /// The costliest source line of each function, keyed by the function's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, Place>,
     /// The stack filter of the request. Clients use it to verify that the filter was applied, because older servers
@@ -136,30 +137,30 @@ impl Report {
     }
 }
 
-/// The reading of one group.
+/// The result for one combination of values of the `groupBy` labels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupRow {
     /// The values of the `groupBy` labels. A label that the group lacks is left out.
     pub labels: BTreeMap<String, String>,
-    /// The reading of the group.
+    /// The rate, average or sum of the group's profiles.
     #[serde(flatten)]
     pub reading: Reading,
     /// The group's part of the whole selection, from 0 to 1.
     pub share: f64,
-    /// The value of the group in each step.
+    /// The group's rate, average or sum in each time step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub series: Vec<Option<f64>>,
-    /// The sum of the group in each step.
+    /// The sum of the group's stored values in each time step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sums: Vec<Option<i64>>,
 }
 
-/// A cost within a selection.
+/// The cost of one part of the selected profiles, such as a function, a package or a source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Amount {
     /// The exact sum of the stored values.
     pub sum: i64,
-    /// The rate, average or sum, in the `value_unit` of the total.
+    /// The rate, average or sum. Its unit is the `value_unit` of the response's `total`.
     pub value: f64,
     /// `value` divided by the value of the total.
     pub share: f64,
@@ -172,7 +173,7 @@ pub struct Amount {
 }
 
 impl Amount {
-    /// Creates the amount of a part of `total`.
+    /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total`.
     pub fn new(sum: i64, value: f64, total: &Reading) -> Self {
         let share = if total.value == 0.0 { 0.0 } else { value / total.value };
         Self { sum, value, share, text: format_reading(value, &total.value_unit), cost: None }
@@ -191,8 +192,9 @@ pub struct FunctionRow {
     pub total: Amount,
     /// The number of services in which the function costs something.
     pub services: usize,
-    /// The function's share of the samples in each step, times the step's value; `None` if no profile starts in the step. If several
-    /// processes push less often than once a step, the share is taken over their interval.
+    /// The function's self cost in each time step; `None` if no profile starts in the step. It is the function's share of the step's
+    /// samples, multiplied by the step's total value. If several processes push less often than once per step, the share is computed over a
+    /// whole push interval.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub self_series: Vec<Option<f64>>,
     /// Like `self_series`, for the cost including callees.
@@ -241,7 +243,7 @@ pub struct LineRow {
 pub struct PackageRow {
     /// The name of the package.
     pub package: String,
-    /// The sum of the own costs of the package's functions.
+    /// The sum of the self costs of the package's functions, which exclude their callees.
     #[serde(rename = "self")]
     pub own: Amount,
     /// The number of services in which the package costs something.
@@ -253,7 +255,7 @@ pub struct PackageRow {
 pub struct BinaryRow {
     /// The name of the file.
     pub binary: String,
-    /// The sum of the own costs of the binary's unnamed addresses.
+    /// The sum of the self costs of the binary's addresses that have no function name.
     #[serde(rename = "self")]
     pub own: Amount,
     /// The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the
@@ -268,17 +270,18 @@ pub struct CallRow {
     pub depth: usize,
     /// The name of the function.
     pub function: String,
-    /// Among callees, the cost of this function itself. Among callers, the requested function's own cost on this path.
+    /// In a list of callees, the self cost of this row's function. In a list of callers, the self cost of the requested function when it is
+    /// called through this path.
     #[serde(rename = "self")]
     pub own: Amount,
     /// The cost of all stacks that take this path.
     pub total: Amount,
-    /// If true, the row is not a function but the sum of the siblings that were cut.
+    /// If true, the row is not a function. It is the sum of the rows below the same parent that were left out because of the row limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other: bool,
 }
 
-/// A flame graph that is weighted like the tables.
+/// A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScaledTree {
     /// The bars of the flame graph.
@@ -293,35 +296,36 @@ pub struct ScaledTree {
 pub struct Flamebearer {
     /// The names that the bars refer to.
     pub names: Vec<String>,
-    /// Four numbers for each bar of a level: the gap to the previous bar, the total, the own value, and the index of the name.
+    /// One list for each depth of the flame graph, with four numbers per bar. They are the gap to the previous bar, the total value, the
+    /// self value, and the index into `names`.
     pub levels: Vec<Vec<i64>>,
     /// The total of the root.
     pub num_ticks: i64,
-    /// The largest own value.
+    /// The largest self value of any bar.
     pub max_self: i64,
 }
 
 /// The response of `/api/v1/readings/types`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindList {
-    /// The kinds of measurement that the selection has, the most common kinds first.
+    /// The kinds of measurement in the selected profiles, the most common kinds first.
     pub kinds: Vec<KindRow>,
     /// Caveats about the list.
     #[serde(default)]
     pub notes: Vec<Note>,
 }
 
-/// One kind of measurement, and the stored types that hold it.
+/// One kind of measurement, such as `cpu`, and the profile types that contain it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindRow {
-    /// The name to use as the type of a query.
+    /// The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID.
     pub name: String,
-    /// The IDs of the stored types that this name reads.
+    /// The IDs of the profile types that a query for `name` reads.
     pub profile_types: Vec<String>,
     /// The unit of sums.
     pub unit: String,
-    /// `average` for a state such as memory in use, otherwise `rate`. A query returns a sum if the profiles have no
-    /// duration.
+    /// `average` for a snapshot value such as memory in use, otherwise `rate`. If the profiles have no duration, a query returns a sum
+    /// instead of a rate.
     pub measure: Measure,
 }
 

@@ -1,8 +1,9 @@
-//! The weighted costs of samples in each step of a chart. They are used to derive the series of a function or filter
-//! from the series of the whole selection.
+//! The weighted sum of the samples in each time step of a chart. These sums are used to derive the time series of a function, or of
+//! filtered stacks, from the series of all selected profiles.
 //!
-//! A profile's rate applies until the next profile, but its samples belong to the step in which it starts. So the value
-//! of a subset in a step is its share of that step's samples, multiplied by the step's value.
+//! A function's samples cannot be charted directly. They all fall into the step in which their profile starts, while the profile's rate
+//! applies until the next profile. So the function's value in a step is its share of that step's samples, multiplied by the step's total
+//! value.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,10 +15,10 @@ use crate::cost::{Cost, Costs};
 use crate::reading::Steps;
 use crate::report::FunctionRow;
 
-/// The costs of groups and functions in each step.
+/// The cost of all samples, of each group-by group and of each function, in each time step of a chart.
 #[derive(Debug)]
 pub struct StepCosts {
-    /// `None` puts the whole range into one step.
+    /// The time steps of the chart. With `None`, the whole range is one step.
     steps: Option<Steps>,
     all: Vec<Cost>,
     groups: BTreeMap<Group, BTreeMap<usize, Cost>>,
@@ -25,19 +26,19 @@ pub struct StepCosts {
 }
 
 impl StepCosts {
-    /// Creates costs of zero for these steps, or for a single step.
+    /// Creates a cost of zero for each of the time steps. With `None`, the whole range is one step.
     pub fn new(steps: Option<Steps>) -> Self {
         let all = vec![Cost::default(); steps.map_or(1, Steps::count)];
         Self { steps, all, groups: BTreeMap::new(), functions: HashMap::new() }
     }
 
-    /// Creates the costs of a single step without groups.
+    /// Creates the costs for a query without time steps or group-by labels. `total` is the cost of the whole range.
     pub fn from_total(total: Cost) -> Self {
         let groups = (!total.is_zero()).then(|| (Group::new(), [(0, total)].into())).into_iter().collect();
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
-    /// Adds the points of some profiles, which all have the weight `factor`.
+    /// Adds a query result, `part`, after multiplying its values by `factor`. All profiles in `part` must have that same weight.
     pub fn add(&mut self, part: FunctionSeries, factor: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
@@ -79,16 +80,18 @@ impl StepCosts {
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Sets the series of a function, given the series of the whole selection. `with_sums` also sets the sums of its total.
+    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `with_sums` is true, it also
+    /// fills in `row.total_sums`.
     ///
-    /// Shares are taken over the last `round` steps. See [`Readings::steps_per_round`](crate::reading::Readings::steps_per_round).
-    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool, round: usize) {
+    /// The function's share in a time step is computed over the last `window_steps` steps. See
+    /// [`Readings::steps_per_round`](crate::reading::Readings::steps_per_round).
+    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool, window_steps: usize) {
         let zeros = || vec![Costs::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
-        let all = add_rounds(self.all.iter().copied(), round);
-        row.self_series = apportion(series, add_rounds(costs.iter().map(|costs| costs.own), round).into_iter(), &all);
+        let all = add_rounds(self.all.iter().copied(), window_steps);
+        row.self_series = apportion(series, add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(), &all);
         row.total_series =
-            apportion(series, add_rounds(costs.iter().map(|costs| costs.total), round).into_iter(), &all);
+            apportion(series, add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(), &all);
         if with_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
@@ -96,25 +99,27 @@ impl StepCosts {
     }
 }
 
-/// Replaces each step's value with the sum of the `round` steps that end with it. The first `round` steps all get the
-/// sum of those steps.
-fn add_rounds(costs: impl Iterator<Item = Cost>, round: usize) -> Vec<Cost> {
+/// Computes a moving sum: each step's value becomes the sum of the last `window_steps` steps, including itself. The steps at the start,
+/// which have too few predecessors, get the sum of the first `window_steps` steps.
+fn add_rounds(costs: impl Iterator<Item = Cost>, window_steps: usize) -> Vec<Cost> {
     let costs: Vec<Cost> = costs.collect();
-    if round <= 1 {
+    if window_steps <= 1 {
         return costs;
     }
     let mut before = vec![0.0];
     costs.iter().for_each(|cost| before.push(before[before.len() - 1] + cost.value));
     let of_round = |(at, cost): (usize, &Cost)| {
-        let end = (at + 1).max(round).min(costs.len());
-        Cost { value: before[end] - before[end.saturating_sub(round)], ..*cost }
+        let end = (at + 1).max(window_steps).min(costs.len());
+        Cost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
     };
     costs.iter().enumerate().map(of_round).collect()
 }
 
-/// Multiplies the value of each step by the share that a part has of the whole.
+/// Derives the time series of a subset of the samples, such as one function. Each value of `series` is multiplied by `part / whole` for
+/// that time step.
 ///
-/// A step in which no profile starts has no share, and so no value. But if the whole is zero, each part of it is zero too.
+/// If `whole` has no samples in a step, the share is unknown and the result is `None`. The exception is a step whose value in `series` is
+/// 0, which stays 0.
 pub fn apportion(series: &[Option<f64>], part: impl Iterator<Item = Cost>, whole: &[Cost]) -> Vec<Option<f64>> {
     let value = |((value, part), whole): ((&Option<f64>, Cost), &Cost)| match *value {
         Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),

@@ -1,6 +1,7 @@
-//! The total, the groups and the series of a report, with or without a filter on samples.
+//! Computes the total, the groups and the time series of a response, with or without a filter on samples.
 //!
-//! Readings come from whole profiles. A filter on samples keeps only a part of each profile, which this module accounts for.
+//! Rates and averages are first computed from whole profiles. A filter on stacks or spans keeps only some samples of each profile, so this
+//! module then reduces the results to those samples.
 
 use flamelake_model::coverage::Group;
 
@@ -11,7 +12,7 @@ use crate::reading::{Measure, Note, Reading, Readings};
 use crate::report::GroupRow;
 use crate::step_costs::{StepCosts, apportion};
 
-/// The samples that a report is about.
+/// Which samples of the selected profiles a response includes.
 #[derive(Debug)]
 pub enum Samples {
     /// All samples of the selected profiles.
@@ -23,7 +24,7 @@ pub enum Samples {
         /// The weighted costs of all samples.
         all: StepCosts,
     },
-    /// The samples of some spans or traces. A request has no rate, so they are summed.
+    /// Only the samples of certain spans or traces. They are shown as a sum, because a rate is not meaningful for a single request.
     Spans {
         /// The sums of these samples.
         kept: StepCosts,
@@ -32,17 +33,17 @@ pub enum Samples {
     },
 }
 
-/// The readings of a selection, restricted to some of its samples.
+/// The rates, averages or sums of the selected profiles, restricted to the samples that pass the query's stack or span filter.
 #[derive(Debug)]
 pub struct Totals {
-    /// The readings of the whole profiles.
+    /// The rates, averages or sums of the whole profiles, before samples are filtered.
     pub readings: Readings,
     /// The samples that the report includes.
     pub samples: Samples,
 }
 
 impl Totals {
-    /// The reading of the whole selection.
+    /// Returns the rate, average or sum of the included samples, over all groups.
     pub fn total(&self) -> Reading {
         self.restrict(None, self.readings.total())
     }
@@ -54,7 +55,8 @@ impl Totals {
             (matches!(self.samples, Samples::All) || reading.sum != 0).then_some((group, reading))
         };
         let mut groups: Vec<(Group, Reading)> = self.readings.groups().into_iter().filter_map(restrict).collect();
-        // A group without durations has a sum, which cannot be compared with the rates of the others.
+        // A group whose profiles have no duration shows a sum instead of a rate. Sums cannot be compared with rates, so sort those groups
+        // last.
         let is_sum = |reading: &Reading| reading.measure == Measure::Sum;
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
         let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
@@ -123,10 +125,10 @@ impl Totals {
     }
 }
 
-/// Returns each group's part of the total. The parts add up to 1.
+/// Returns each group's share of the total. The shares add up to 1.
 ///
-/// The averages of different processes do not add up, so shares are computed from `together`, the sum over all
-/// processes. Groups without durations have no rate, so they split the part of the total that the other groups leave.
+/// Per-process averages do not add up, so shares are computed from `together`, the sum over all processes. A group whose profiles have no
+/// duration has no rate. Such groups divide the remaining share among them, in proportion to their sums.
 fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
     let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
     let by_sum = |group: &Reading| total.measure == Measure::Sum || group.measure == Measure::Sum;

@@ -1,4 +1,5 @@
-//! Takes type IDs apart and classifies them. The names that people use for types are in `kind`.
+//! Splits and classifies profile type IDs, such as `memory:inuse_space:bytes:space:bytes`. The short names that users type, such as `cpu`,
+//! are handled in the module `kind`.
 
 pub use flamelake_model::is_state;
 

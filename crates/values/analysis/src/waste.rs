@@ -14,16 +14,16 @@ use flamelake_model::package::{Origin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
 pub const CORES_MIN: f64 = 0.1;
-/// At most `CALLERS_MAX` callers are named, and only those that cause at least `CALLER_SHARE_MIN` of the waste.
+/// A report of wasted CPU time names at most `CALLERS_MAX` callers. Each must cause at least the fraction `CALLER_SHARE_MIN` of the waste.
 const CALLERS_MAX: usize = 3;
 const CALLER_SHARE_MIN: f64 = 0.05;
 
-/// One kind of waste in one service.
+/// One well-known way in which a service wastes CPU time, such as compiling regular expressions repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Waste {
     /// The name of the rule, which never changes: `regexp-compile`.
     pub rule: String,
-    /// What happens, as the rest of a sentence that starts with the service: `compiles regular expressions`.
+    /// What the service does, as a phrase that follows the service's name: `compiles regular expressions`.
     pub title: String,
     /// How to fix the waste, in two sentences.
     pub remedy: String,
@@ -33,11 +33,12 @@ pub struct Waste {
     pub cores: f64,
     /// The share of the matched functions in the service's CPU time, from 0 to 1.
     pub share: f64,
-    /// The nearest callers in the service's own code, costliest first. Empty if the profiles show none.
+    /// The functions of the service's own code (not libraries) that are closest to the wasteful calls, costliest first. Empty if the
+    /// profiles show none.
     pub callers: Vec<Caller>,
 }
 
-/// A function of the service's own code that causes waste.
+/// A function in the service's own code, as opposed to libraries, that causes wasted CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Caller {
     /// The name of the function.
@@ -85,8 +86,8 @@ pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Was
     found
 }
 
-/// Returns advice on known waste in a single profile file. The number of cores in production is unknown, so all waste
-/// above a rule's minimum share is reported.
+/// Finds well-known kinds of wasted CPU time in a single profile file, and returns advice for each. A file does not show how many cores the
+/// program uses in production. So [`CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
 pub fn advise(cpu: &Tree) -> Vec<String> {
     find_waste(cpu, f64::MAX, None)
         .iter()
@@ -100,7 +101,8 @@ impl Waste {
         self.callers.first().map_or(&self.function, |caller| &caller.function)
     }
 
-    /// The rest of a sentence that starts with the service. It contains [`leading_function`](Self::leading_function).
+    /// Describes the waste as a phrase that follows the service's name, such as "compiles regular expressions with 12 % of its CPU time …".
+    /// The phrase contains [`leading_function`](Self::leading_function).
     pub fn summary(&self) -> String {
         self.describe(&format!(" ({})", format_reading(self.cores, "cores")))
     }
@@ -128,11 +130,12 @@ struct Node {
     parent: usize,
     name: usize,
     value: f64,
-    /// The name of the nearest own function at or above the node. A library counts if the stack has no own code, since the service may be that library.
+    /// The nearest function at or above this node that belongs to the service's own code, with its origin and its index in `names`. If the
+    /// stack has no such function, a library function is used, because the service may be that library.
     owner: Option<(Origin, usize)>,
 }
 
-/// The cost of some functions with all that they call, by function and by caller.
+/// The cost of the functions that a rule matched, including their callees. It is stored as a total, per matched function, and per caller.
 #[derive(Default)]
 struct Shares<'a> {
     total: f64,
@@ -165,8 +168,8 @@ impl<'a> Calls<'a> {
         #[derive(Clone, Copy)]
         enum NodeState {
             Outside,
-            /// The node is inside one of the functions. The fields are the name index of the outermost such function,
-            /// and the node that called it.
+            /// The node is one of `functions`, or is called by one. The fields are the name index of the outermost such function on the
+            /// stack, and the node that called that function.
             Below(usize, usize),
             Excused,
         }
@@ -174,7 +177,8 @@ impl<'a> Calls<'a> {
         let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
         let is_skipped: Vec<bool> =
             self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
-        // `callers` has, for each node, the nearest node at or above it that is not skipped.
+        // For each node, `callers` holds the node that counts as the caller of its children. That is the node itself or, for a skipped
+        // constructor, its nearest ancestor that is not skipped.
         let mut shares = Shares::default();
         let mut places = vec![NodeState::Outside];
         let mut callers = vec![0];

@@ -1,4 +1,5 @@
-//! An exact call tree whose profiles have different weights, and the flame graph of it.
+//! A call tree that merges profiles with different weights, and its conversion to a flame graph. A profile's weight is the factor that
+//! converts its values to a rate or an average.
 
 mod calls;
 
@@ -8,24 +9,26 @@ use flamelake_model::tree::{Tree, TreeView};
 pub use self::calls::CallLimits;
 use crate::report::{Flamebearer, ScaledTree};
 
-/// The total of a flame graph whose profiles have different weights. JavaScript adds integers of this size exactly.
+/// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of
+/// this size exactly.
 const TICKS: f64 = (1_u64 << 46) as f64;
-/// Minimum size of an integer weight. Rounding then changes it by at most 0.05 %, which does not affect the displayed
-/// digits.
+/// The smallest integer to which a fractional weight may be scaled. Rounding then changes the weight by at most 0.05 %, which does not
+/// affect the displayed digits.
 const WHOLE_WEIGHT_MIN: f64 = 1000.0;
-/// The fixed-point resolution: the first weight that is added to a tree corresponds to this many units.
+/// Weights are stored as fixed-point integers. Their resolution is chosen so that the first weight added to a tree becomes this integer.
 const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 
-/// A tree that holds the stored sum and the weighted value of each stack.
+/// A call tree with two numbers per stack. One is the plain sum of its stored values. The other is its weighted value, which is its
+/// contribution to a rate or an average.
 #[derive(Debug, Default)]
 pub struct WeightedTree {
     sums: Tree,
-    /// The weighted own value of each node of `sums`, in multiples of `unit`. Node 0 is the root. Integers are used
-    /// because a sum of floats would depend on the order of the nodes, and so on where the profiles are stored.
+    /// The weighted self value of each node of `sums`, in multiples of `unit`. Node 0 is the root. Integers are used because a sum of
+    /// floats depends on the order of its terms. The result would then depend on how the profiles are spread over blocks.
     units: Vec<i128>,
-    /// The value of one unit.
+    /// The weighted value that corresponds to 1 in `units`.
     unit: f64,
-    /// The weight of all profiles, as long as they have the same one.
+    /// The common weight of all profiles that were added. `None` if their weights differ, or if the tree is empty.
     factor: Option<f64>,
 }
 
@@ -63,15 +66,15 @@ impl WeightedTree {
         self.to_value(self.units.iter().copied().fold(0, i128::saturating_add))
     }
 
-    /// Estimates the memory that the tree uses, together with the work of listing calls or weighing a flame graph.
+    /// Estimates the memory that the tree uses, including the temporary memory for listing callers and callees or building a flame graph.
     pub fn memory_bytes(&self) -> usize {
         const NODE_BYTES: usize = 144;
         self.sums.memory_bytes() + self.sums.len() * NODE_BYTES
     }
 
-    /// Returns a tree of integers in the proportions of the weighted values, and the value of one unit.
+    /// Returns a tree of integers, and the factor that converts those integers to the weighted values.
     ///
-    /// If all profiles have the same weight, the integers are the stored sums.
+    /// If all profiles have the same weight, the integers are the plain sums of the stored values.
     pub fn into_scaled(self) -> (Tree, f64) {
         let total = self.total();
         if self.factor.is_some() || total <= 0.0 {
@@ -92,14 +95,16 @@ pub fn draw_scaled(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledT
     draw_view(&tree.view(max_nodes), scale)
 }
 
-/// Lays out a truncated tree in which one unit has the value `scale`.
+/// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
+/// average.
 pub fn draw_view(view: &TreeView<'_>, scale: f64) -> ScaledTree {
     let FlameGraph { names, levels, total, max_self } = FlameGraph::new(view);
     ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
 }
 
-/// Converts `factors` to proportional integer weights, by which values up to `sum` can be multiplied without overflow.
-/// Also returns the value of one unit. Returns `None` if the integers would be too coarse.
+/// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
+/// weight. The integers are small enough to multiply values up to `sum` without overflow. Returns `None` if rounding would then change a
+/// weight by more than 0.05 %.
 pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
     if let [only] = factors {
         return Some((vec![1], *only));
@@ -110,8 +115,8 @@ pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
     Some((factors.iter().map(weight).collect::<Option<_>>()?, scale))
 }
 
-/// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. The edges of the bars are
-/// divided instead of their widths, so that each bar stays within its parent.
+/// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
+/// instead of the bar's width. Rounding then cannot push a bar outside its parent.
 pub fn reduce_ticks(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;

@@ -36,7 +36,7 @@ fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
     line.strip_prefix('#')?.trim_start().strip_prefix(key)?.strip_prefix(':').map(str::trim)
 }
 
-/// Decodes one series per measured quantity.
+/// Decodes Austin's output into one series per measured quantity, such as time or memory.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
     let mode = match header_value("mode").unwrap_or("wall") {

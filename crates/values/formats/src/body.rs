@@ -123,7 +123,8 @@ fn decode_form(
 
 /// Finds the profile in a form that does not follow the SDKs' conventions. `None` unless exactly one part could be the profile.
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
-    // Any text would parse as one stack per line. Under an unknown part name, accept text only if it has a more specific format.
+    // Almost any text is valid in the format `lines` (one stack per line). So in a form part with an unknown name, accept text only if it
+    // is detected as some other format.
     let is_stacks = |text: &[u8]| !is_text(text) || Format::detect(text).is_ok_and(|format| format != Format::Lines);
     let is_profile = |part: &&multipart::Part| match part.name.as_str() {
         "profile" | "jfr" => !part.content.is_empty(),
@@ -170,7 +171,8 @@ fn decode_file(
     }
 }
 
-/// Handles a body that is malformed in its stated format. Tries the detected format instead, but only if the detection is certain.
+/// Retries a body that failed to decode in the format that the request stated. If another format is detected with certainty, the body is
+/// decoded in that format. Otherwise an error is returned.
 fn fall_back(
     stated: Format,
     plain: &Bytes,
@@ -238,7 +240,8 @@ fn read(
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::parse_folded(&text, limits)?;
             let mut decoded =
                 DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
-            // If lines were skipped, an empty result does not prove that the process was idle.
+            // An empty profile normally records that the process was idle. If invalid lines were skipped, that conclusion is not safe, so
+            // discard the empty profile.
             if !decoded.skipped.is_empty() {
                 decoded.idle.clear();
             }
@@ -250,9 +253,8 @@ fn read(
     }
 }
 
-/// Uses a hash of the whole recording as the profile id. Two idle processes can have equal samples
-/// but never equal recordings, so the hash distinguishes a retried push from a push of another
-/// process.
+/// Sets the profile id, by which retried pushes are recognised, to a hash of the whole JFR recording. A hash of the samples would not do,
+/// because two idle processes can have equal samples. Their recordings always differ.
 fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
     decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));

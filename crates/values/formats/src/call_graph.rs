@@ -55,7 +55,8 @@ pub(crate) struct CallGraph {
     pub(crate) calls: Vec<Call>,
 }
 
-/// One node of a function in the stack tree, with the share of the function's cost that it gets.
+/// One position at which a function appears in the estimated call tree. `share` is the fraction of the function's cost that is attributed
+/// to this position.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     node: u32,
@@ -110,10 +111,11 @@ impl CallGraph {
         Ok(stacks)
     }
 
-    /// Orders the functions by a depth-first search, so that only calls that close a cycle point
-    /// backwards. The search starts at the program's entry points and follows the most expensive
-    /// calls first, so that those calls are kept. Also returns the caller from which the search
-    /// reached each function.
+    /// Orders the functions so that callers come before their callees, except for calls that close a cycle. Also returns, for each
+    /// function, the caller through which it was first reached.
+    ///
+    /// The order comes from a depth-first search that starts at the program's entry points. It follows the most expensive calls first, so
+    /// that those are not the calls that get removed to break a cycle.
     fn callers_first(&mut self) -> (Vec<usize>, Vec<Option<usize>>) {
         self.calls.sort_by(|a, b| a.caller.cmp(&b.caller).then(b.weight.total_cmp(&a.weight)));
         let mut parents = vec![None; self.own.len()];

@@ -17,8 +17,8 @@ use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 /// Number of lines at the start of a file that are searched for the `events:` header.
 const HEADER_LINES_MAX: usize = 200;
-/// Tolerance for rounded costs. A function counts as an entry point only if its cost exceeds that
-/// of the calls to it by more than this fraction.
+/// A function counts as an entry point if it costs more than the recorded calls to it account for. The excess must be above this fraction
+/// of those calls' cost, because costs in the file are rounded.
 const ROUNDING: f64 = 0.01;
 
 /// Whether the text begins with a header that names its events.
@@ -29,7 +29,7 @@ pub(crate) fn is_recognised(text: &str) -> bool {
         && memchr::memmem::find(text.as_bytes(), b"fn=").is_some()
 }
 
-/// Decodes one series per event.
+/// Decodes a callgrind file into one series per event, which is callgrind's term for a measured quantity.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let (costs, mut skipped) = parser::parse(text, limits)?;
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
@@ -63,8 +63,8 @@ fn balances(costs: &Costs<'_>, column: usize) -> Vec<(f64, f64)> {
     balances
 }
 
-/// Flags the entry points: functions that were also called from outside the recording. Only the
-/// first event is used, because Xdebug's memory costs do not add up.
+/// Returns, for each function, whether it is an entry point: a function that was also called by code outside the recording. This is decided
+/// from the file's first measured quantity only, because Xdebug's memory costs are inconsistent between callers and callees.
 fn find_entries(costs: &Costs<'_>) -> Vec<bool> {
     balances(costs, 0).into_iter().map(|(unexplained, called)| unexplained > called * ROUNDING + 1.0).collect()
 }

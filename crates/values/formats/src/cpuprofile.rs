@@ -22,7 +22,7 @@ use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
-/// The JSON may be this many times larger than the size limit of the resulting pprof.
+/// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
 /// V8's default sampling interval, in microseconds.
 const INTERVAL_US: f64 = 1000.0;
@@ -40,7 +40,7 @@ struct File<'a> {
     time_deltas: Option<Vec<Number>>,
     /// Sample times in microseconds. Old files have these instead of deltas.
     timestamps: Option<Vec<Number>>,
-    /// Set if the file is the complete response of the DevTools method `Profiler.stop`.
+    /// The actual profile, if the file is the complete response of the DevTools method `Profiler.stop`, which wraps it in this field.
     #[serde(borrow)]
     profile: Option<Box<File<'a>>>,
 }
@@ -159,7 +159,7 @@ impl Node<'_> {
     }
 }
 
-/// Decodes one series, of wall-clock time or of memory.
+/// Decodes a V8 profile into one series: wall-clock time for a `.cpuprofile`, or memory for a `.heapprofile`.
 pub(crate) fn series(
     body: &[u8],
     source: &RequestParams,
@@ -184,8 +184,8 @@ pub(crate) fn series(
     Ok(tables.map(|(name, tables)| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
-/// Returns `__name__` and the profile, or `None` if the profile is empty. `second` is the factor
-/// that converts the file's start and end to microseconds, and `bytes` is the size of the file.
+/// Converts a parsed file into a profile, and returns it with its value for the label `__name__`. Returns `None` if the profile is empty.
+/// `second` is the factor that converts the file's start and end times to microseconds. `bytes` is the size of the file.
 fn tables(
     file: &File<'_>,
     second: f64,
@@ -292,7 +292,8 @@ impl Tree {
         Ok(Self { parents })
     }
 
-    /// Inserts the tree into `stacks` and returns the stack node of each file node. The root is skipped, because it is not a function.
+    /// Inserts the file's call tree into `stacks`. Returns, for each node in the file, the id of its node in `stacks`. The file's root is
+    /// skipped, because it is not a function.
     fn nodes(&self, nodes: &[Node<'_>], stacks: &mut Stacks) -> Result<Vec<u32>, FormatError> {
         let mut inserted: Vec<Option<u32>> = vec![None; nodes.len()];
         let mut path = Vec::new();

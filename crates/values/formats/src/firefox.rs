@@ -22,15 +22,16 @@ use crate::text::truncate_for_error;
 use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
-/// The JSON may be this many times larger than the size limit of the resulting pprof.
+/// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of distinct thread names. Further threads are grouped as `other threads`.
 const NAMES_MAX: usize = 1000;
 const NS_PER_MS: f64 = 1e6;
-/// The name suffixes of the [profile types](SuffixProfileType::from_suffix) that a thread can have.
+/// The [profile types](SuffixProfileType::from_suffix) that can be decoded from one thread. Each is given as the suffix that selects it in
+/// an application name, as in `app.cpu`.
 const KINDS: [&str; 4] = ["wall", "cpu", "bytes", "alloc_space"];
 
-/// A column of values, with the stacks that they belong to.
+/// One measured quantity of a thread, such as CPU time: a value and a stack for each sample.
 struct Measurement<'a> {
     stacks: &'a [f64],
     /// The value of each sample. If empty, each sample counts as 1.
@@ -61,8 +62,8 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
                 for Measurement { stacks: ids, values, factor } in measurements(&file, thread, suffix)? {
                     for (at, id) in ids.iter().enumerate() {
                         let value = if values.is_empty() { 1.0 } else { values.get(at).copied().unwrap_or_default() };
-                        // Allocation tables list freed memory as negative values, so those are not
-                        // reported as a problem.
+                        // Count the negative values, which are skipped and reported to the client. Allocation tables are exempt, because
+                        // they list freed memory as negative values.
                         negative += usize::from(value < 0.0 && suffix != "alloc_space");
                         if value > 0.0 {
                             let node = reader.node(*id, &mut stacks)?;

@@ -17,8 +17,8 @@ struct Document {
     flamebearer: Bars,
     #[serde(default)]
     metadata: Metadata,
-    /// The timeline, which only server responses have. It is untyped because its shape differs
-    /// between releases.
+    /// The chart data over time, which is present only in documents that a server returned. It is kept as raw JSON, because its structure
+    /// differs between server releases.
     #[serde(default)]
     timeline: serde_json::Value,
 }

@@ -17,7 +17,8 @@ const MILLION: i64 = 1_000_000;
 #[derive(Debug)]
 pub(crate) struct FoldedStacks {
     pub(crate) stacks: Stacks,
-    /// The stored value of a count of 1. It is [`MILLION`] if the file has fractional counts, and otherwise 1.
+    /// The integer that is stored for a count of 1 in the file. It is [`MILLION`] if the file has fractional counts, so that 0.5 is stored
+    /// as 500,000. Otherwise it is 1.
     pub(crate) per_count: i64,
     pub(crate) skipped: SkippedParts,
 }
@@ -28,7 +29,7 @@ pub(crate) fn parse_folded(text: &str, limits: DecodeLimits) -> Result<FoldedSta
         Some(folded) => Ok(folded),
         // Fractional counts are rare, so only files that have them pay for a second pass.
         None => read(text, limits, MILLION)?
-            .ok_or_else(|| FormatError::malformed("a count in the folded stacks has too many decimal places")),
+            .ok_or_else(|| FormatError::malformed("a count in the folded stacks has too many decimal places: round the counts to whole numbers")),
     }
 }
 
@@ -95,7 +96,7 @@ pub(crate) fn parse_lines(text: &str, limits: DecodeLimits) -> Result<Stacks, Fo
     let mut stacks = Stacks::new(limits, text.len());
     for (at, line) in lines(text) {
         if line.len() > LINE_BYTES_MAX {
-            return Err(FormatError::malformed(format!("line {at} is longer than {LINE_BYTES_MAX} bytes")));
+            return Err(FormatError::malformed(format!("line {at} is longer than {LINE_BYTES_MAX} bytes, the limit for one stack in the format `lines`: shorten the stack")));
         }
         if !line.is_empty() && !is_comment(line) {
             stacks.add_folded(line.as_bytes(), 1)?;

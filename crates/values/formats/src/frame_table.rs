@@ -26,10 +26,10 @@ type FunctionKey = (u32, u32, i64, u32);
 #[derive(Debug)]
 pub(crate) struct FrameTable {
     pub(crate) tables: TablesBuilder,
-    /// Ids of the functions that have a file or a start line. `lines` holds their frame ids by line.
+    /// The id of each function that has a file or a start line. `lines` maps such a function id and a line number to a frame id.
     functions: Map<FunctionKey, u64>,
     lines: Map<(u64, i64), u32>,
-    /// Ids of the mappings by path and build id. `addresses` holds their frame ids.
+    /// The id of each binary's pprof mapping, keyed by path and build id. `addresses` maps such an id and an address to a frame id.
     binaries: Map<(u32, u32), u64>,
     addresses: Map<(u64, u64), u32>,
     /// Caches the results of [`Self::intern_indexed_string`] by the string's index in the input file.

@@ -11,7 +11,8 @@ use flamelake_pprof::ProfileHeader;
 const TYPES: [(&str, &str); 4] =
     [("alloc_objects", "count"), ("alloc_space", "bytes"), ("inuse_objects", "count"), ("inuse_space", "bytes")];
 
-/// Parses the counts at the start of a text. Returns their estimates in the order of [`head`], and the rest of the text.
+/// Parses the sampled counts of objects and bytes at the start of a text, and scales them up to estimated totals. Returns the four totals
+/// in the order of the sample types of [`head`], and the rest of the text.
 pub(crate) fn parse(text: &str, rate: i64) -> Option<([i64; 4], &str)> {
     let (in_use, rest) = text.split_once('[')?;
     let (allocated, rest) = rest.split_once(']')?;
@@ -33,7 +34,8 @@ fn pair(text: &str, rate: i64) -> Option<[i64; 2]> {
     Some([objects, bytes].map(|seen| (seen as f64 / probability) as i64))
 }
 
-/// The header of a heap profile. Without `has_allocations`, it has only the last two values of [`parse`].
+/// Returns the header of a heap profile, with its sample types. If `has_allocations` is false, it lists only the objects and bytes in use,
+/// which are the last two values of [`parse`].
 pub(crate) fn head(rate: i64, has_allocations: bool) -> ProfileHeader {
     let types = &TYPES[if has_allocations { 0 } else { 2 }..];
     ProfileHeader {

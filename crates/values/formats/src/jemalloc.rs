@@ -68,8 +68,8 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
     let book = AddressBook::read(text, &mut rows)?;
-    // The stack line that is waiting for its `t*` counts. Other counts are ignored: those before
-    // the first stack are totals, and per-thread counts are included in `t*`.
+    // The last stack line, until the `t*` line with its counts for all threads has been read. Other count lines are ignored. Those before
+    // the first stack are totals for the file, and those of single threads are already included in `t*`.
     let mut pending: Option<(usize, &str)> = None;
     for (at, line) in lines.take_while(|(_, line)| *line != "MAPPED_LIBRARIES:") {
         if line.starts_with(HEADER) {

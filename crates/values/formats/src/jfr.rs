@@ -33,9 +33,9 @@ use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
-/// Decodes a recording into one profile per chunk and kind of profile. [`Schedule`] may combine
-/// several chunks into one profile. `labels` is the form part of that name. An unfinished last
-/// chunk is skipped and reported.
+/// Decodes a JFR recording into one profile for each chunk and each kind of profile, such as CPU or allocations. [`Schedule`] may combine
+/// several chunks into one profile. `labels` is the content of the multipart form's part `labels`. An unfinished last chunk is skipped and
+/// reported.
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
@@ -83,7 +83,8 @@ pub(crate) fn series(
             series.extend(finished);
         }
         if !RawChunk::starts(rest) {
-            // An open chunk is followed by events that its header does not cover yet.
+            // If the JVM was still writing this chunk, the remaining bytes are events that the chunk's header does not include yet. Skip
+            // them.
             if raw.is_open() {
                 unfinished = rest.len();
                 break;
@@ -99,8 +100,8 @@ pub(crate) fn series(
     if let Some((time_nanos, duration_nanos)) = schedule.finish() {
         series.extend(profiles.take_series(time_nanos, duration_nanos)?);
     }
-    // An agent, which always states the time, sends empty recordings when the program is idle. A user who uploads a file needs to know that
-    // it is empty.
+    // An empty recording is an error only if the request has no time, which indicates a manual upload. Agents always send a time, and their
+    // recordings are legitimately empty when the program is idle.
     if series.is_empty() && !source.has_time {
         return Err(FormatError::malformed(
             "the recording has no samples of CPU time, allocations, locks or anything else that becomes a profile: turn on \

@@ -1,9 +1,7 @@
-//! Decodes the files of profilers into series that can be ingested. Every route uses the same
-//! decoder for a format.
+//! Decodes the files of profilers into series that can be ingested. All HTTP and gRPC endpoints share one decoder per format.
 //!
-//! Decoders check only what ingestion cannot check later: the structure of the input, and its
-//! decoded size. Labels, time window, samples and rate are checked during ingestion, once for all
-//! protocols. The crate has no I/O and no async code.
+//! Decoders check only the structure of the input and its decoded size, because ingestion cannot check those later. Ingestion checks the
+//! labels, the timestamp, the samples and the rate limit, in the same way for all protocols. The crate has no I/O and no async code.
 
 mod format;
 mod series;
@@ -110,7 +108,7 @@ pub struct RequestParams {
     pub is_now: bool,
     /// Whether the query string states a time. If not, `from_ns` is the current time, and a time in the file takes precedence.
     pub has_time: bool,
-    /// Samples per second. 0 = values are not scaled.
+    /// The profiler's sampling frequency, in samples per second. 0 = sample counts are not converted to time.
     pub sample_rate: u32,
     /// The name of the profiler, as the client reports it, such as `pyspy`.
     pub spy: String,
@@ -123,8 +121,8 @@ impl RequestParams {
         stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
     }
 
-    /// Whether the profile comes from an agent rather than from a manual upload. The stacks of
-    /// agents are not altered by default, because dashboards depend on them.
+    /// Whether the profile comes from an agent rather than from a manual upload. By default, no extra frames are added to the stacks of
+    /// agents, because existing dashboards depend on those stacks.
     pub(crate) fn is_from_agent(&self) -> bool {
         !["", "unknown", "flamelake-push"].contains(&self.spy.as_str())
     }
@@ -155,7 +153,8 @@ impl RequestParams {
         (start_ns, own_ns)
     }
 
-    /// Builds a series with one profile. `service` applies unless the client names a service. `more` holds the format's own labels.
+    /// Builds a series with one profile, and gives it the labels of the request. `name` becomes the label `__name__`, and `service` becomes
+    /// `service_name` unless the client has set that label. `more` holds additional labels that the file format provides.
     pub(crate) fn series(&self, service: &str, name: &str, more: &[(&str, &str)], content: Content) -> PushSeries {
         let mut labels: Vec<(String, String)> = self
             .app
@@ -200,14 +199,14 @@ pub enum FormatError {
     /// The body does not match its format.
     #[error("{0}")]
     Malformed(String),
-    /// The suffix of the application name is not a known profile type. This is a separate variant
-    /// because the response depends on the format.
+    /// The suffix of the application name, such as `.cpu` in `app.cpu`, is not a known profile type. This is a separate variant because the
+    /// server's response to this error depends on the body's format.
     #[error(
         "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the name in .cpu, .wall, .inuse_space or another of docs/ingest.md"
     )]
     UnknownType(String),
     /// The body is an OTLP export. The caller passes it to [`otlp::decode`] with its memory budget.
-    #[error("OTLP profiles go to /v1development/profiles")]
+    #[error("OTLP profiles go to /v1development/profiles: the body is an OTLP export, so send it to that endpoint")]
     Otlp {
         /// The decompressed body.
         plain: bytes::Bytes,

@@ -45,7 +45,7 @@ pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, Strin
         }
         at = after;
     }
-    Err(format!("the multipart body has more than {PARTS_MAX} parts"))
+    Err(format!("the multipart body has more than {PARTS_MAX} parts, which is the limit: send fewer parts per request"))
 }
 
 /// Finds the next delimiter at the start of a line, and returns the offset after it.

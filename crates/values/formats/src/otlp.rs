@@ -1,8 +1,8 @@
 //! Decodes OTLP profiles (`opentelemetry.proto.collector.profiles.v1development`) into series (docs/compatibility/ingest.md#otlp).
 //!
-//! The specification is still in development, and has changed its field numbers without changing its package name. A request can declare
-//! the newest layout in a header. Otherwise the layout is detected from its wire types (`layout.rs`). Older layouts are first converted to
-//! the newest, so the rest of the code handles only that one.
+//! The specification is still in development, and has changed its protobuf field numbers without changing its package name. Each numbering
+//! is called a *layout* here. A request can declare the newest layout in a header. Otherwise `layout.rs` detects the layout from the wire
+//! types of the fields. Older layouts are first converted to the newest, so the rest of the code handles only that one.
 
 mod budget;
 mod wire;
@@ -27,7 +27,8 @@ use self::wire::{Export, Profile};
 pub use self::wire::{ExportResponse, PartialSuccess, RawExport};
 use crate::DecodedBody;
 
-/// Decodes all profiles of a request. `is_newest` is true if the request's header states the newest layout.
+/// Decodes all profiles of an OTLP request. `is_newest` is true if a header of the request declares the newest version of the OTLP profiles
+/// schema.
 ///
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.
@@ -42,17 +43,19 @@ pub fn decode(
         .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
 }
 
-/// Decodes the request in the detected layout, or in the newest one that fits. If none fits, returns the error of the most likely one.
+/// Decodes the request in the version of the OTLP schema that it declares, or that its fields indicate. If the version is unclear, 1.10 and
+/// 1.9 are tried. If both fail, the error for 1.10 is returned.
 fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<Export, String> {
     if raw.resource_profiles.is_empty() {
         return Err("the request has no resource profiles".to_owned());
     }
     if raw.dictionary.is_none() {
-        return Err("the request has no dictionary".to_owned());
+        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned());
     }
     if is_newest && raw.json_layout == wire::JSON_LAYOUT_1_7 {
         return Err(
-            "the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1".to_owned()
+            "the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1: \
+             remove the version header, or update the exporter".to_owned()
         );
     }
     let evidence = match raw.json_layout {
@@ -69,9 +72,11 @@ fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<
     }
 }
 
-/// Decodes a request whose wire types fit both 1.10 and 1.9. Field 2 of a sample holds attribute
-/// indexes in 1.10, and values in 1.9. A dictionary contains only entries that are used, so the
-/// request is 1.10 if some attribute is not referenced from anywhere else.
+/// Decodes a request that could be in either opentelemetry-proto 1.10 or 1.9. Field 2 of a sample holds attribute indexes in 1.10, but
+/// values in 1.9.
+///
+/// A request's dictionary contains only attributes that are used. If no mapping, location or profile refers to some attribute, a sample
+/// must refer to it, so the request is 1.10.
 fn decode_ambiguous(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     match decode_newest(raw, budget) {
         Ok(export) if are_attributes_used_elsewhere(&export) => older::v1_9(raw, budget).or(Ok(export)),
@@ -98,7 +103,7 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
 }
 
 fn decode_newest(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
-    let dictionary = raw.dictionary.clone().ok_or("the request has no dictionary")?;
+    let dictionary = raw.dictionary.clone().ok_or("the request has no dictionary, the field with the strings and stacks that its profiles refer to")?;
     let export = assemble(raw, budget.decode(dictionary)?, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?]))?;
     check(&export, budget)?;
     Ok(export)

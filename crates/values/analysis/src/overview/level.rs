@@ -1,31 +1,33 @@
-//! Finds where a series leaves its usual level, and whether a state keeps growing.
+//! Finds the periods in which a time series differs from its usual level. Also detects steady growth of a snapshot value, such as memory in
+//! use.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Minimum number of values from which a usual level is computed.
 const VALUES_MIN: usize = 4;
-/// A value deviates if its distance from the usual level exceeds both the fraction `PART_MIN` of that level and
-/// `SPREADS_MIN` standard deviations.
+/// A value counts as unusual if its distance from the usual level exceeds two thresholds. One is the fraction `PART_MIN` of that level, and
+/// the other is `SPREADS_MIN` standard deviations.
 const PART_MIN: f64 = 0.35;
 const SPREADS_MIN: f64 = 3.0;
-/// A deviation of fewer than `LASTING_STEPS` steps is reported only as a spike, which must exceed the usual margin by
-/// the factor `SPIKE_FACTOR`.
+/// A deviation that lasts fewer than `LASTING_STEPS` time steps is reported only if it is a spike. A spike exceeds the usual level by more
+/// than `SPIKE_FACTOR` times the threshold for longer deviations.
 const LASTING_STEPS: usize = 5;
 const SPIKE_FACTOR: f64 = 4.0;
-/// Turns the median absolute deviation of normal values into their standard deviation.
+/// Multiplying the median absolute deviation of normally distributed values by this factor gives their standard deviation.
 const MAD_TO_SPREAD: f64 = 1.48;
-/// A state, such as memory in use, counts as growing if its last quarter exceeds its first by this fraction.
+/// A snapshot value, such as memory in use, counts as growing only if it rises by at least this fraction. The medians of the first and the
+/// last quarter of the series are compared.
 const GROWTH_MIN: f64 = 0.25;
 
-/// Consecutive steps of a series that differ from its usual level.
+/// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Deviation {
-    /// The start of the first step.
+    /// The start of the deviation's first time step, in Unix milliseconds.
     pub from_ms: i64,
-    /// The end of the last step.
+    /// The end of the deviation's last time step, in Unix milliseconds.
     pub until_ms: i64,
-    /// The mean of the steps.
+    /// The mean value of the series during the deviation.
     pub value: f64,
     /// Whether the deviation is a short spike instead of a lasting change of level.
     pub is_spike: bool,
@@ -39,7 +41,8 @@ pub struct Level {
     spread: f64,
 }
 
-/// Returns the smallest difference that is worth reporting to an on-call engineer, in the given unit of a reading.
+/// Returns the smallest change of a value that is worth reporting to an on-call engineer. `unit` is the value's unit, such as `cores` or
+/// `bytes/s`.
 pub fn min_notable_difference(unit: &str) -> f64 {
     match unit {
         "cores" => 0.01,
@@ -64,8 +67,8 @@ impl Level {
         Some(Self { value, spread: MAD_TO_SPREAD * median(&distances) })
     }
 
-    /// Lists the deviations from this level, the largest first. Each point consists of the start of a step and its
-    /// value.
+    /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
+    /// time step and the value in that step.
     pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<Deviation> {
         let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_notable_difference(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
@@ -85,7 +88,8 @@ impl Level {
     }
 }
 
-/// Returns the medians of the first and the last quarter, if each quarter is clearly above the one before it.
+/// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. If so, returns
+/// the medians of the first and the last quarter.
 pub fn find_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));

@@ -12,8 +12,8 @@ pub enum RequestId {
 }
 
 impl RequestId {
-    /// Finds an id among the words of a text. A trace id takes precedence, because the span id in a `traceparent`
-    /// belongs to the caller and has no samples.
+    /// Finds a trace id or span id among the words of a text. If the text has both, as a `traceparent` does, the trace id is used. The span
+    /// id in a `traceparent` belongs to the calling service, and has no samples.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         let find = |digits: usize| {
             let is_id = |word: &&str| word.len() == digits && word.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -1,4 +1,5 @@
-//! Sorts the kinds of measurement into the topics of an overview, and says which of their stacks matter.
+//! Assigns each kind of measurement to a topic, such as CPU, waiting or memory, under which the service overview shows it. Also defines the
+//! filter for stacks that serve a request.
 
 use flamelake_model::ProfileType;
 use schemars::JsonSchema;
@@ -21,8 +22,8 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
     "transaction",
 ];
 
-/// A stack filter that keeps only own code that runs within a request, which is recognised by the dispatch frames of
-/// common servers.
+/// A stack filter that keeps only the service's own code (not libraries), and only in stacks that serve a request. It recognises such
+/// stacks by the dispatch functions of common HTTP and gRPC servers.
 pub const REQUEST_STACKS_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
@@ -45,7 +46,7 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// Returns the topic of a kind.
+    /// Returns the topic under which the service overview shows a kind of measurement.
     pub fn from_kind(kind: &Kind) -> Self {
         let id = &kind.types[0];
         let is_like = |name: &str| is_same_family(usual_type(name), id);
@@ -62,8 +63,8 @@ impl Topic {
     }
 }
 
-/// Returns the kinds of measurement in `types`, sorted by topic. A count is left out if its profile also has an amount,
-/// such as the number of contentions beside their delay.
+/// Returns the kinds of measurement among the profile type IDs in `types`, sorted by topic. If a profile has both a count and another unit,
+/// the count is left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
 pub fn list_main_kinds(types: &[String]) -> Vec<Kind> {
     let is_count = |id: &str| unit_of(id) == "count";
     let has_amount =
@@ -88,8 +89,8 @@ pub fn title_of(kind: &str) -> &str {
     }
 }
 
-/// Whether a kind of measurement includes idle threads that wait for work. Their time then outweighs the waiting that
-/// matters.
+/// Whether a kind of measurement, such as wall-clock time, includes idle threads that wait for work. The idle time of those threads then
+/// hides the waiting that slows requests down.
 pub fn has_idle_threads(kind: &Kind) -> bool {
     Topic::from_kind(kind) == Topic::Waiting && !is_lock(&kind.name)
 }

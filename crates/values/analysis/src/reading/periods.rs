@@ -1,13 +1,15 @@
-//! Decides how much time each profile stands for.
+//! Decides how much time each profile represents when a rate or an average is computed.
 //!
-//! A profile stands for the time until the next one of its process, unless the process paused between them. The code says that it *holds*
-//! for that time. At both ends of the time that has profiles, a process that was running all along counts up to the edge. Otherwise two
-//! pods that push at different moments would add up to less than two.
+//! A profile represents the time until its process pushes the next profile, unless the process paused in between. Names in this module say
+//! that the profile *holds* for that time.
+//!
+//! The start and the end of the profiled time need a correction. Suppose that two pods run all the time, but the first push of one comes 10
+//! s after that of the other. Both are counted from the earlier push, because they would otherwise add up to less than two pods.
 
 use flamelake_model::coverage::{PushSummary, SILENCE_MAX_MS};
 
-/// A longer gap between two pushes always counts as a pause, even if it is regular. The value allows for one scrape per
-/// hour.
+/// A gap between two pushes that is longer than this always counts as a pause, even if such gaps occur regularly. The value allows for one
+/// scrape per hour.
 const HOLD_MAX_MS: i64 = 75 * 60_000;
 /// Two gaps between pushes count as the same regular interval if they differ by at most this factor, which allows for
 /// one missed push.
@@ -15,55 +17,60 @@ const RHYTHM_FACTOR: f64 = 2.5;
 /// If the durations of profiles add up to more than this multiple of the time that they cover, they come from several
 /// processes with the same labels.
 const OVERLAP_FACTOR: f64 = 1.2;
-/// A push that follows after at least this fraction of the previous profile's duration counts as slightly early, and
-/// not as overlapping.
+/// A push may arrive slightly early. If at least this fraction of the previous profile's duration has passed, the two profiles are treated
+/// as consecutive instead of overlapping.
 const EARLY_PART: f64 = 0.9;
-/// A process counts as running at the start or end of the profiled time if the gap is less than this fraction of its
-/// push interval. A process that replaces another starts a whole interval later.
+/// Decides whether a process was already running when the profiled time began. It was if its first push follows within this fraction of its
+/// push interval. The same rule applies at the end of the profiled time. The value is below 1, because a process that replaces another
+/// starts a whole interval later.
 const EDGE_PART: f64 = 0.98;
-/// A running process can have just one profile in a time of up to this many intervals, since its newest may not have arrived yet.
+/// A process with only one profile can still count as running throughout, if the profiled time is at most this many push intervals long.
+/// Its next profile may not have arrived yet. In a longer time, the profile counts as a one-off upload.
 const SINGLE_INTERVALS_MAX: i64 = 3;
-/// Under a sampling rule, a process counts as stopped once a gap this long would occur with less than this probability.
-/// For a gap between two of its pushes, the threshold is the square of this value.
+/// A sampling rule drops profiles at random, so a gap in the pushes does not prove that a process has stopped. The process counts as
+/// stopped if the chance that sampling caused the gap is below this value. If the process pushes again later, the chance must be below the
+/// square of this value.
 const SILENCE_CHANCE: f64 = 0.005;
-/// The interval of most agents. It is assumed for sampled profiles that have no duration.
+/// The push interval of most agents. It is assumed for a process whose profiles have no duration and are thinned out by a sampling rule.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
-/// Consecutive pushes of a process within one step, and the time that they stand for.
+/// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ActivePeriod {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
     pub last_ms: i64,
-    /// Start of the time that the profiles stand for.
+    /// The start of the time that the profiles represent, in Unix milliseconds.
     pub from_ms: i64,
-    /// The exclusive end of the time that the profiles stand for. It equals `from_ms` for amounts without a duration.
+    /// The exclusive end of the time that the profiles represent, in Unix milliseconds. It equals `from_ms` if the profiles hold an amount,
+    /// such as CPU time, but have no duration.
     pub until_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
-    /// The sum of the selected values of the profiles.
+    /// The sum of the profiles' values, counting only the series that the query selects.
     pub sum: i64,
     /// The sum of the durations that the profiles state; 0 if unknown.
     pub duration_ns: i64,
     /// The factor that extrapolates `sum` to the whole period. For example, it is 6 for a profile of 10 s that
     /// represents a minute.
     pub weight: f64,
-    /// The latest end of a profile.
+    /// When the profile that ends last in this period ended, in Unix milliseconds.
     end_ms: i64,
-    /// The interval of the process, if this is its first active period since a pause; otherwise 0.
+    /// The process's push interval, if this is its first period or the first after a pause; otherwise 0.
     opening_ms: i64,
-    /// The interval of the process, if this is its last active period before a pause; otherwise 0.
+    /// The process's push interval, if this is its last period or the last before a pause; otherwise 0.
     closing_ms: i64,
 }
 
 impl ActivePeriod {
-    /// The length of the time that the profiles stand for.
+    /// Returns the length of the time that the profiles represent, in milliseconds.
     pub fn held_ms(&self) -> i64 {
         self.until_ms - self.from_ms
     }
 
-    /// The length of the period, multiplied by the number of processes that share the same labels.
+    /// Returns the running time in this period, added up over all processes that push with the same labels. For example, four workers that
+    /// run for a minute give 240,000 ms.
     pub(super) fn process_ms(&self) -> f64 {
         (self.duration_ns as f64 / 1e6 * self.weight).max(self.held_ms() as f64)
     }
@@ -81,11 +88,12 @@ impl ActivePeriod {
     }
 }
 
-/// The gaps between the pushes of one process.
+/// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. The second field is set if a
+/// sampling rule drops some of its profiles.
 struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
 
-/// The gaps between the pushes of a process whose profiles a sampling rule drops. They are random, so one gap does not
-/// predict the next.
+/// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
+/// predict the next, so these statistics are used instead.
 #[derive(Clone, Copy)]
 struct Sampled {
     mean_ms: i64,
@@ -99,10 +107,11 @@ impl Sampled {
         let last = summaries.last()?;
         let pushes = summaries.iter().map(|summary| summary.pushes).sum::<u64>() as f64;
         let own_ms = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum::<f64>() / pushes;
-        // A scraped process is profiled for only a part of its interval, which then shows in the gaps.
+        // Also measure the mean gap between the pushes. A scraped process may be profiled for only 10 s of each minute, so the duration of
+        // its profiles would underestimate the gap.
         let seen_ms = (last.last_ms - first.first_ms) as f64 / (pushes - 1.0).max(1.0);
         let mean_ms = (if own_ms > 0.0 { own_ms } else { USUAL_INTERVAL_MS } / kept_share).max(seen_ms);
-        // The number of dropped profiles in a row that has the probability `SILENCE_CHANCE`.
+        // Compute how many profiles in a row the sampling rule drops with a probability of only `SILENCE_CHANCE`.
         let intervals = (SILENCE_CHANCE.ln() / (1.0 - kept_share).ln()).max(1.0);
         let [mean_ms, silence_ms] = [mean_ms, mean_ms * kept_share * intervals].map(|ms| (ms as i64).min(HOLD_MAX_MS));
         Some(Self { mean_ms, silence_ms })
@@ -110,18 +119,18 @@ impl Sampled {
 }
 
 impl Rhythm<'_> {
-    /// The mean gap inside a push summary.
+    /// Returns the mean gap between the pushes in the summary at index `at`, in milliseconds. `None` if it has only one push.
     fn within(&self, at: usize) -> Option<i64> {
         let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
         Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
-    /// The gap between a push summary and the next.
+    /// Returns the gap between the last push of the summary at index `at` and the first push of the next summary, in milliseconds.
     fn after(&self, at: usize) -> Option<i64> {
         Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
     }
 
-    /// Whether the next push summary follows without a pause.
+    /// Whether the process kept pushing without a pause from the summary at index `at` to the next summary.
     fn continues(&self, at: usize) -> bool {
         let Some(gap) = self.after(at) else { return false };
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
@@ -132,23 +141,24 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// The interval at the start of a push summary.
+    /// Estimates the process's push interval at the start of the summary at index `at`, in milliseconds.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// The push interval at the end of a push summary. If it must be taken from the two previous gaps, the shorter is
-    /// used, because the longer may be a restart.
+    /// Estimates the process's push interval at the end of the summary at index `at`, in milliseconds. If the summary has only one push,
+    /// the shorter of the two previous gaps is used. The longer gap may include a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
     }
 }
 
-/// Returns one active period for each push summary, with a sum of 0. No period extends far beyond `range_end_ms`.
+/// Converts each summary of consecutive pushes into an [`ActivePeriod`], which says how much time those pushes represent. The caller fills
+/// in each period's `sum`. No period extends far beyond `range_end_ms`.
 ///
-/// If a sampling rule has kept only `kept_share` of the profiles, each kept profile also represents the dropped ones
-/// that followed it.
+/// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
+/// profiles that followed it.
 pub(super) fn hold_summaries(
     summaries: &[PushSummary],
     are_states: bool,
@@ -162,7 +172,7 @@ pub(super) fn hold_summaries(
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
     let period = |(at, summary): (usize, &PushSummary)| {
         let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
-        // A push without a duration is taken to be as long as the others of its push summary.
+        // If only some pushes in the summary have a duration, assume that the others last as long as those do on average.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
         let duration_ns = if are_states { 0 } else { duration_ns };
         let from_ms = first_ms;
@@ -182,7 +192,7 @@ pub(super) fn hold_summaries(
             opening_ms,
             closing_ms,
         };
-        // An amount without a duration stands for no time, so it has no rate.
+        // A profile of an amount, such as CPU time, has no rate if it has no duration. Its period keeps the length 0.
         if duration_ns == 0 && !are_states {
             return period;
         }
@@ -202,7 +212,8 @@ pub(super) fn hold_summaries(
         }
         if !are_states {
             let weight = period.held_ms() as f64 / duration_ms;
-            // Profiles that overlap ran side by side, so each counts in full.
+            // Overlapping profiles come from several processes with the same labels. Each must count in full, so their weight is at least
+            // 1.
             period.weight = if fits(period.until_ms) { weight } else { weight.max(1.0) };
         }
         period.hold(first_ms, period.until_ms.min(range_end_ms.max(last_ms).saturating_add(SILENCE_MAX_MS)));
@@ -211,14 +222,14 @@ pub(super) fn hold_summaries(
     summaries.iter().enumerate().map(period).collect()
 }
 
-/// Like [`hold_summaries`], for a pool of similar processes whose profiles all have the given `weight`.
+/// Like [`hold_summaries`], for a pool: a precomputed sum over many similar processes. All its profiles have the given `weight`.
 pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
     let mut periods: Vec<ActivePeriod> = Vec::with_capacity(summaries.len());
     for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
-        // The last profiles of a pool's processes end at different times. Choose the end of the period so that the
-        // number of processes stays the same as in the previous period.
+        // The summed processes end their last profiles at different times, so the last period has no clear end. Choose the end so that the
+        // period shows as many processes as the previous one.
         let even_ms = |before: &ActivePeriod| {
             first_ms + (before.held_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64) as i64
         };
@@ -245,8 +256,8 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
     periods
 }
 
-/// Like [`hold_summaries`], for hourly sums. These store the time that they cover, and their durations give the number
-/// of processes.
+/// Like [`hold_summaries`], for profiles that were added up per hour. Such a sum already records the time that it represents. Its total
+/// duration shows how many processes ran in that time.
 pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
     let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
@@ -272,13 +283,14 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActiveP
     summaries.iter().map(period).collect()
 }
 
-/// Extends the periods of processes that were running at the start or end of the profiled time up to that boundary.
-/// Returns the spans of the profiled time.
+/// Returns the time spans that any of the periods cover, and extends some periods to the edges of these spans. If a process was already
+/// running when a span began, its first period is extended back to that start. The same applies at the end of a span.
 pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
     let span_of = |period: &ActivePeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
-    // Use the measured end of each span. The last scrape represents more time than it measured, and a long profile can
-    // reach beyond the range. Neither means that the other processes have stopped.
+    // To decide which processes still ran at the end of a span, find when profiling in the span really ended, at most `range_end_ms`. The
+    // span itself can end later, because a scrape represents more time than it measured, or a long profile reaches beyond the range. That
+    // must not make the other processes look stopped.
     let mut measured_ends = vec![i64::MIN; spans.len()];
     for period in periods.iter().filter(|period| period.held_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(period)];
@@ -289,7 +301,8 @@ pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i
     for period in periods.iter_mut().filter(|period| period.held_ms() > 0) {
         let at = span_of(period);
         let (from_ms, until_ms) = spans[at];
-        // A process that ran all along would have pushed again, so this is a single uploaded profile.
+        // Do not extend a process's only profile if the span is long. A running process would have pushed again, so the profile is a
+        // one-off upload.
         let is_single = period.pushes == 1 && period.opening_ms > 0 && period.closing_ms > 0;
         if is_single && measured_ends[at] - from_ms > period.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
             continue;

@@ -1,11 +1,12 @@
-//! Finds out which share of a process's profiles the sampling rules have kept (docs/ingest.md#usage-groups-and-sampling).
+//! Determines which fraction of a process's profiles was stored, when sampling rules drop profiles during ingestion
+//! (docs/ingest.md#usage-groups-and-sampling).
 
 use flamelake_model::coverage::GroupSums;
 
 use super::{Note, Process};
 
-/// Removes the sampling rule's annotation, which follows the first `labels` values of each group. Returns the lowest
-/// fraction of profiles that the rule kept.
+/// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied. Each group has `labels` group-by values,
+/// followed by the rule's annotation with that fraction. This function removes the annotations from the groups.
 pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
@@ -30,7 +31,7 @@ fn probability(annotation: &str) -> Option<f64> {
     rest.split([',', '}']).next()?.parse().ok().filter(|share| *share > 0.0)
 }
 
-/// Returns a note if some processes are sampled.
+/// Returns a warning if sampling rules have dropped profiles of some of the processes.
 pub(super) fn sampling_note(processes: &[Process]) -> Option<Note> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);

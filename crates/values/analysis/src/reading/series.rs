@@ -1,29 +1,32 @@
-//! Readings over time: one value for each step.
+//! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
 use super::{GroupTally, Measure, Process, Readings, Steps};
 
 impl Readings {
-    /// The steps of all series.
+    /// The time steps that the series of the total and of all groups share.
     pub fn steps(&self) -> Steps {
         self.steps
     }
 
-    /// The length of a step.
+    /// The duration of one time step, in milliseconds.
     pub fn step_ms(&self) -> i64 {
         self.steps.step_ms()
     }
 
-    /// The start of each step.
+    /// The start of each time step, in Unix milliseconds.
     pub fn timestamps(&self) -> Vec<i64> {
         self.steps.timestamps()
     }
 
-    /// Returns the number of steps within which every process pushes at least once, ignoring slower processes that
-    /// together have little of the value. A shorter window would contain the samples of only some processes, and so
-    /// give wrong shares. For a single process, the result is 1.
+    /// Returns how many time steps it takes until every process has pushed at least once. For example, it is 4 for steps of 15 s if the
+    /// slowest process pushes once a minute. For a single process, it is 1.
+    ///
+    /// A function's share must be computed over this many steps, because fewer would contain the samples of only some processes. The
+    /// slowest processes are ignored if together they have at most 5 % of the total value.
     pub fn steps_per_round(&self) -> usize {
         const LEFT_OUT_PART: f64 = 0.05;
-        // An interval that exceeds a whole number of steps by less than this fraction is treated as jitter.
+        // If the push interval exceeds a whole number of steps by at most this fraction, the excess is timing jitter and does not add a
+        // step.
         const JITTER_PART: f64 = 0.1;
         if self.processes.len() < 2 {
             return 1;
@@ -46,12 +49,12 @@ impl Readings {
         (if steps - steps.floor() <= steps * JITTER_PART { steps.round() } else { steps.ceil() }).max(1.0) as usize
     }
 
-    /// The value of the whole selection in each step. `None` where it has no profiles.
+    /// The rate, average or sum of all selected profiles in each time step. `None` for a step that no profile covers.
     pub fn series(&self) -> Vec<Option<f64>> {
         self.values_by_step(&self.total)
     }
 
-    /// The value of a group in each step. `None` where its processes have no profiles.
+    /// The rate, average or sum of one group in each time step. `None` for a step in which the group's processes have no profiles.
     pub fn group_series(&self, group: &[Option<String>]) -> Vec<Option<f64>> {
         self.values_by_step(self.find_group(group))
     }
@@ -101,7 +104,8 @@ impl Readings {
         for cohort in &tally.cohorts {
             process_ms.iter_mut().zip(self.process_ms_by_step(*cohort)).for_each(|(all, own)| *all += own);
         }
-        // All groups divide by the same time, so that their rates add up in each step too.
+        // Divide the sums of all groups by the same time, which is how much of the step the selected profiles cover. The rates of the
+        // groups then add up to the total in each step.
         let covered_ms = self.covered_ms_by_step.get_or_init(|| {
             let mut covered_ms = vec![0.0; values.len()];
             self.spans.iter().for_each(|span| self.steps.spread(&mut covered_ms, *span, 1.0));
@@ -115,7 +119,8 @@ impl Readings {
         values.into_iter().zip(process_ms).zip(covered_ms).map(value).collect()
     }
 
-    /// The time for which the processes of a cohort ran in each step, added up.
+    /// Returns, for each time step, the total running time of the processes in the cohort with this index. A cohort is a set of processes
+    /// with the same group-by values.
     fn process_ms_by_step(&self, cohort: usize) -> &[f64] {
         let cohort = &self.cohorts[cohort];
         cohort.process_ms_by_step.get_or_init(|| {

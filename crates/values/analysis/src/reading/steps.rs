@@ -1,14 +1,17 @@
-//! The steps of a chart, and the cells of time in which pushes are summarised for it.
+//! Divides a time range into the time steps of a chart. Each step is further divided into *cells*, the intervals in which a query
+//! summarises the pushes of a process.
 
 use flamelake_model::TimeRange;
 
-/// A range has at most this many steps unless the request gives a step.
+/// Unless the request sets the step length, it is chosen so that the range has at most this many steps.
 const STEPS_MAX: i64 = 300;
-/// The lengths of steps, in seconds. Each divides a day, so the steps stay in place while a range moves.
+/// The step lengths that are chosen automatically, in seconds. Each divides a day evenly, so the step boundaries stay at the same times of
+/// day when the range moves.
 const ROUND_STEPS: [i64; 18] =
     [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400];
 
-/// Steps `[t, t + step)` at the multiples of their length that together cover a range.
+/// The division of a time range into the equally long time steps of a chart. Each step starts at a multiple of the step length, and
+/// excludes its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Steps {
     range: TimeRange,
@@ -26,13 +29,16 @@ impl Steps {
         self.range
     }
 
-    /// The length of a step.
+    /// The duration of one time step, in milliseconds.
     pub fn step_ms(self) -> i64 {
         self.step_ms
     }
 
-    /// The length of a cell. It divides the step, and is as near as possible to that of the default step, so that the totals of a range do
-    /// not depend on how finely a client draws it.
+    /// Returns the length of a *cell*, the interval in which a query summarises the pushes of a process. A step consists of a whole number
+    /// of cells.
+    ///
+    /// The length is as close as possible to the default step length for the range. The totals of the range then do not depend on the step
+    /// length that a client requests.
     pub fn cell_ms(self) -> i64 {
         const TRIES_MAX: i64 = 1000;
         let parts = (self.step_ms / round_step_ms(self.range)).max(1);
@@ -51,7 +57,7 @@ impl Steps {
         (0..self.count()).map(|at| self.start_ms(at)).collect()
     }
 
-    /// The number of the step that holds a time in the range.
+    /// Returns the index of the time step that contains `time_ms`. A time outside the range gets the first or last step.
     pub(crate) fn index(self, time_ms: i64) -> usize {
         let start = self.range.start().0;
         let end = self.range.end().0;

@@ -9,7 +9,8 @@ use flamelake_model::label_name::SERVICE_NAME;
 
 use super::{Note, Process};
 
-/// The number of profilers, and of processes per profiler, that are compared within a pod or a service. It keeps the work linear.
+/// Maximum number of profilers that are compared within one pod or service, and of processes per profiler. Without this limit, comparing
+/// all pairs would take quadratic time.
 const COMPARED_MAX: usize = 8;
 const NAMED_MAX: usize = 5;
 
@@ -64,8 +65,8 @@ fn place(process: &Process) -> Option<&str> {
 fn are_twins(one: &Process, other: &Process) -> bool {
     let agrees = |meaning: Meaning| Some(meaning.find(&one.labels)? == meaning.find(&other.labels)?);
     let [pod, host, container, pid] = [Pod, Host, Container, ProcessId].map(agrees);
-    // Within a pod, an SDK reports the pod's name as the host, but an agent reports the node's. So compare hosts only
-    // if a pod label is missing.
+    // In Kubernetes, an SDK reports the pod's name as the host, but an eBPF agent reports the node's name. So compare the hosts only if one
+    // of the two has no pod label.
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME
@@ -77,7 +78,8 @@ fn are_twins(one: &Process, other: &Process) -> bool {
     let mut shared = one.labels.iter().filter(|label| !describes_profiler(&label.name));
     let differs = [same_place, container, pid].contains(&Some(false))
         || shared.any(|label| other.labels.get(&label.name).is_some_and(|value| value != &*label.value));
-    // Two services can share a pod, and containers of one name can share a machine.
+    // With different service names, the two must be identified as one process in another way. The pod alone is not enough, because two
+    // services can share a pod. Host and container name are not enough either, because a host can run several containers of one name.
     let is_identified = same_place == Some(true) && (pid == Some(true) || pod.is_some() && container == Some(true));
     !differs && (service(one) == service(other) || is_identified) && run_together(one, other)
 }

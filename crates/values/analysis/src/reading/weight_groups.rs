@@ -1,7 +1,10 @@
-//! Sorts profiles into a few groups of equal weight.
+//! Sorts profiles into a few *weight groups*, within which all profiles have about the same weight. A profile's weight is the factor by
+//! which its values are multiplied in a rate or an average.
 //!
-//! Samples are summed as exact integers, and often ahead of time in rollups, so a profile's weight cannot be applied to each of them.
-//! Instead each weight group is summed by itself and then multiplied. Agents that profile all the time differ only at the edges of a range.
+//! A query cannot apply a weight to each profile, because it adds up samples as exact integers and often reads precomputed sums. Instead,
+//! it adds up each weight group separately, and multiplies that sum by the group's weight.
+//!
+//! Few groups are needed in practice. With agents that profile all the time, weights differ only at the start and end of the range.
 
 use std::collections::BTreeMap;
 
@@ -9,34 +12,35 @@ use flamelake_model::process::{PushRanges, fingerprint};
 
 use super::{ActivePeriod, Measure, Process, Readings};
 
-/// Maximum number of weight groups, because each costs a query. To stay within it, the tolerance for weights in one
-/// group is raised.
+/// Maximum number of weight groups (sets of profiles with about the same weight), because each needs its own query. If there would be more,
+/// the weights within a group may differ by more than usual.
 const WEIGHT_GROUPS_MAX: usize = 8;
-/// For rates, the weights within one weight group differ by at most this fraction.
+/// When a rate is computed, profiles are given one common weight if their weights differ by at most this fraction.
 const RATE_TOLERANCE: f64 = 0.02;
-/// The tolerance for selections of up to [`FEW_PROCESSES`] processes. It is too small to affect the displayed digits.
-/// With more processes, the errors cancel out and a wider tolerance is enough.
+/// Replaces [`RATE_TOLERANCE`] if the query selects at most [`FEW_PROCESSES`] processes. An error of this size does not affect the
+/// displayed digits. With more processes, their errors cancel out, so the wider tolerance is enough.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
-/// A *rhythm* is the pattern in which a process pushes: how often, and how long each profile lasts. Weights or intervals that differ by
-/// more than this part belong to different rhythms.
+/// A process's *rhythm* is how often it pushes, and how long each profile lasts. Two weights or push intervals belong to different rhythms
+/// if they differ by more than this fraction.
 const RHYTHM_TOLERANCE: f64 = 0.25;
 /// Snapshots that are closer together than this are assumed to be manual uploads, whose interval is meaningless.
 const INTERVAL_MIN_MS: f64 = 1000.0;
 
-/// Profiles of one type whose sums are multiplied by the same factor.
+/// Profiles of one type that have about the same weight in a rate or an average. A query adds them up, and multiplies the sum by one
+/// `factor`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WeightGroup {
-    /// The index of the profile type among those that were read.
+    /// The index of the group's profile type in the list of types that the query read.
     pub part: usize,
-    /// The time ranges of the group's pushes, by the fingerprint of their process. `None` means all pushes of the
-    /// profile type.
+    /// Which pushes belong to the group. For each process, identified by the hash of its labels, it has the time ranges of those pushes.
+    /// `None` means all pushes of the profile type.
     pub ranges: Option<BTreeMap<u64, PushRanges>>,
-    /// Turns a sum of these profiles into their contribution to a reading's value.
+    /// The factor that converts a sum over these profiles into their contribution to the rate or average.
     pub factor: f64,
 }
 
-/// Consecutive pushes of a process in one rhythm.
+/// Consecutive pushes of one process that have about the same weight, because the push interval and the profile duration stay the same.
 #[derive(Clone, Copy)]
 struct PushRun {
     first_ms: i64,
@@ -72,8 +76,8 @@ impl PushRun {
 }
 
 impl Readings {
-    /// Returns the weight groups of all profiles that have a value. Their sums times their factors add up to the value of
-    /// [`total`](Self::total).
+    /// Sorts the profiles into groups of about equal weight, leaving out those whose sum is 0. Multiplying each group's sum by its
+    /// `factor`, and adding the results, gives the value of [`total`](Self::total).
     pub fn weight_groups(&self) -> Vec<WeightGroup> {
         (0..self.parts).flat_map(|part| self.weight_groups_of(part)).collect()
     }
@@ -84,7 +88,7 @@ impl Readings {
             let id = fingerprint(&process.labels);
             let runs = self.split_into_runs(process);
             for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
-                // The ranges of a process leave no gaps between its runs, so each push belongs to exactly one run.
+                // Each run's time range reaches to the start of the next run, so every push of the process falls into exactly one range.
                 let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
                 let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
                 members.push((id, (from_ms, to_ms), *run));
@@ -93,7 +97,8 @@ impl Readings {
         let weight = |run: &PushRun| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance = if is_few && !self.has_pools() { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        // In a large fleet, there is always a process that has just started, and its few pushes have an unusual weight.
+        // Among many processes, one has always just started, and its few pushes have an unusual weight. When precomputed sums (pools) are
+        // read, such short runs get no weight group of their own if they contribute very little.
         let all = || members.iter().map(|(_, _, run)| run);
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
@@ -120,22 +125,25 @@ impl Readings {
         weight_groups.into_iter().map(weight_group).collect()
     }
 
-    /// Splits a process where its rhythm changes. A single late push is not worth a weight group of its own.
+    /// Splits the pushes of a process into runs of about equal weight. A new run starts where the push interval or the profile duration
+    /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
     fn split_into_runs(&self, process: &Process) -> Vec<PushRun> {
         let weight =
             |period: &ActivePeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
         let mut runs: Vec<PushRun> =
             process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
-        // A second pass also joins runs of different rhythms, if one is so short that the error stays within the tolerance.
+        // A second pass also joins neighbouring runs with clearly different weights. It does so if one run has so few pushes that the
+        // overall error stays within `RATE_TOLERANCE`.
         let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) * run.pushes.min(next.pushes) <= error_max));
         runs
     }
 }
 
-/// Weighs the snapshots of each process by its interval, so that a process does not count more because it pushes more often. Processes with
-/// about the same interval get exactly the same weight, and the smallest weight is 1.
+/// Sets the weight of each process's snapshots, such as heap profiles, in proportion to its push interval. A process then does not count
+/// more in an average because it pushes more often. Processes with about the same interval get exactly the same weight, and the smallest
+/// weight is 1.
 pub(super) fn weigh_snapshots(processes: &mut [Process]) {
     let interval = |process: &Process| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();

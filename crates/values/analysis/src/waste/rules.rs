@@ -1,4 +1,5 @@
-//! The table of known waste. Each rule is tested with recordings of a Go program and a Java program, with and without the fault.
+//! The rules that recognise well-known kinds of wasted CPU time. Each rule is tested with recordings of a Go program and a Java program,
+//! with and without the wasteful code.
 
 use crate::function_name::ends_with_part;
 
@@ -10,7 +11,8 @@ pub(super) enum Blame {
     /// Like `Callers`. If the matched functions have no caller because they run on their own thread, the callers of the
     /// listed functions are the cause.
     CallersOr(&'static [&'static str]),
-    /// The code that creates an object is the cause. The matched functions run in the object's constructors.
+    /// The matched functions run inside an object's constructors. The cause is the code that creates the object, so the constructors are
+    /// skipped.
     Creators,
     /// The functions that allocate most are the cause.
     Allocations,
@@ -30,7 +32,7 @@ pub(super) struct Rule {
     pub(super) blame: Blame,
 }
 
-/// Work below these functions happens once, when a program starts.
+/// These functions run once, when a program starts, so the time in them and their callees is not reported as waste.
 pub(super) const STARTUP: &[&str] = &["runtime.doInit", "<clinit>"];
 
 /// The functions in which Go and the JVM collect garbage.
@@ -113,14 +115,15 @@ pub(super) const RULES: [Rule; 6] = [
     },
 ];
 
-/// The JVM's `valueOf` also parses texts, which is not boxing.
+/// Functions that parse numbers from text. Java's `valueOf` both boxes numbers and parses text, and the time in these functions must not be
+/// reported as boxing.
 pub(super) const PARSERS: &[&str] =
     &["java/lang/Integer.parseInt", "java/lang/Long.parseLong", "java/lang/Double.parseDouble"];
 
-/// Whether a function is one of the listed ones.
+/// Whether a function name matches one of the `listed` names.
 ///
-/// Java's profilers separate packages by `/` or by `.`, and some append the arguments. Functions of C++, `<init>` and `<clinit>` may follow the
-/// name of their library or class.
+/// The comparison allows for differences between profilers. Java packages may be separated by `/` or by `.`, and the arguments may be
+/// appended. C++ functions, `<init>` and `<clinit>` may be prefixed with the name of their library or class.
 pub(crate) fn matches(function: &str, listed: &[&str]) -> bool {
     let is_same = |(own, wanted): (u8, u8)| own == wanted || (own, wanted) == (b'.', b'/');
     listed.iter().any(|wanted| {

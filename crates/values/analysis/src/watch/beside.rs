@@ -1,17 +1,18 @@
-//! Compares the total cost of old and new processes that run side by side. In that situation, uniformly slower code can
-//! be distinguished from more work without counting requests.
+//! Compares the total cost of processes of an old and a new version that run at the same time. Both get similar traffic, so a higher cost
+//! of the new processes means slower code. This detects a uniform slowdown of all code without request counts.
 
 use super::fleet::{CELL_MS, Fleet, TimeSpan};
 use crate::judge::contrast::STANDARD_ERRORS_MIN;
 use crate::judge::growth::CostGrowth;
 use crate::judge::noise::{Variance, WeightedLevels};
 
-/// Each version needs this many processes, so that their spread is known.
+/// Each version needs at least this many processes, so that the normal variation between processes can be estimated.
 const PROCESSES_MIN: f64 = 3.0;
-/// The minimum assumed relative spread between processes with equal traffic, which their different machines cause.
+/// The cost of processes with equal traffic is assumed to vary by at least this fraction, because they run on different machines.
 const SPREAD_MIN: f64 = 0.08;
 
-/// Returns the growth of the new processes within `span` if it is beyond the spread between processes.
+/// Returns how much more the new version's processes cost than the old version's within `span`. Returns `None` if normal variation between
+/// processes can explain the difference. `fleets` holds the old and then the new processes, and `since_ms` is when the new version started.
 pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: TimeSpan) -> Option<CostGrowth> {
     // Logarithms turn the ratio of the costs into a difference of two means, whose standard error is easy to estimate.
     let logs = fleets.map(|fleet| -> Vec<f64> {
@@ -22,8 +23,8 @@ pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: TimeSp
     let rows = logs.map(|logs| WeightedLevels::from_levels(logs.into_iter()));
     let variance = Variance::from_processes(&rows).value.max(SPREAD_MIN.powi(2));
     let error = (variance * (1.0 / counts[0] + 1.0 / counts[1])).sqrt().max(SPREAD_MIN / 2.0);
-    // A load balancer that favours the new processes also makes them cost more, but leaves the total unchanged. So the total must have
-    // grown too.
+    // The new processes also cost more if a load balancer sends them more requests. In that case, the combined cost of old and new
+    // processes stays the same. So require that the combined cost has grown too.
     let [before, after] =
         [TimeSpan::new(since_ms - 2 * CELL_MS, since_ms), TimeSpan::new(span.from_ms, span.from_ms + 2 * CELL_MS)]
             .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));

@@ -1,5 +1,5 @@
-//! The processes of one service with their totals over time. These totals are cheap to read, and determine which stacks
-//! are worth reading.
+//! The processes of one service, each with its total cost over time. These totals are cheap to read. The background checks use them to
+//! decide which call stacks are worth reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,12 @@ use crate::judge::growth::FleetUsage;
 use crate::judge::own_code::OwnCode;
 use crate::reading::{ActivePeriod, Readings};
 
-/// Time is divided into *cells* of this length. A process has at most one [`CellPoint`] per cell.
+/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`CellPoint`] per cell.
 pub const CELL_MS: i64 = 10 * MINUTE_MS;
-/// A new version is not judged during this warm-up time, because its caches are cold and just-in-time compilers are
-/// busy.
+/// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
+/// just-in-time compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
-/// A *run* is a time in which a version had profiles continuously. A gap of up to this length does not end it.
+/// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
 /// A time range in Unix milliseconds. The end is exclusive.
@@ -63,14 +63,15 @@ impl TimeSpan {
     }
 }
 
-/// A selector and a time span that identify the profiles whose stacks a rule needs.
+/// A selector and a time span that identify the profiles whose call stacks a background check needs.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileSelection {
     /// Selects the series of the profiles.
     pub selector: Selector,
     /// The span in which the profiles began.
     pub span: TimeSpan,
-    /// If true, only the frames of own code are needed, as with the filter `own`.
+    /// If true, only the frames of the service's own code are needed, and not those of libraries or the runtime. The stack filter `own` has
+    /// the same effect.
     pub is_own_only: bool,
 }
 
@@ -80,7 +81,7 @@ impl ProfileSelection {
         Self { selector, span, is_own_only: false }
     }
 
-    /// Queries which functions in these profiles are the program's own code.
+    /// Queries which functions in these profiles are the program's own code, as opposed to libraries and the runtime.
     pub(super) fn read_own_code(&self, stacks: StackReader<'_>) -> OwnCode {
         let tree = stacks(&Self { is_own_only: true, ..self.clone() });
         OwnCode::from_names(tree.iter().map(|(_, name, _)| name))
@@ -90,14 +91,15 @@ impl ProfileSelection {
 /// A callback that returns the merged stacks of the selected profiles.
 pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// The total of what one process pushed within one cell of [`CELL_MS`].
+/// The total cost of one process in one ten-minute interval ([`CELL_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CellPoint {
-    /// The time that the profiles stand for.
+    /// The time that the profiles in this interval represent.
     pub span: TimeSpan,
     /// Number of pushes.
     pub pushes: u64,
-    /// For amounts, the stored unit per second. For states, the average snapshot.
+    /// For an amount such as CPU time, the rate in the profile type's unit per second. For a snapshot value such as memory in use, the
+    /// average over the pushes.
     pub value: f64,
 }
 
@@ -107,12 +109,12 @@ impl CellPoint {
     }
 }
 
-/// One process of a fleet, with its totals over time.
+/// One process of a service, with its total cost in each ten-minute interval.
 #[derive(Clone, Debug)]
 pub struct FleetProcess {
-    /// The labels of the process, without sample labels.
+    /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push are left out.
     pub labels: Labels,
-    /// One point per cell in which the process has profiles, oldest first. Never empty.
+    /// One point for each ten-minute interval in which the process has profiles, oldest first. Never empty.
     pub points: Vec<CellPoint>,
 }
 
@@ -123,7 +125,7 @@ impl FleetProcess {
         ends.map_or_else(TimeSpan::default, |(first, last)| TimeSpan::new(first.span.from_ms, last.span.until_ms))
     }
 
-    /// Returns how much the process used within `span`, in the stored unit.
+    /// Returns how much the process used within `span`, in the unit of the profile type, such as nanoseconds of CPU time.
     pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
         self.points.iter().map(|point| point.span.within(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
@@ -143,26 +145,28 @@ pub struct Version {
     pub runs: Vec<TimeSpan>,
 }
 
-/// The processes that a selector matches, with one profile type.
+/// The processes of a service that a selector matches, each with its total cost over time for one profile type.
 #[derive(Clone, Debug)]
 pub struct Fleet {
     /// Selects exactly these processes.
     pub selector: Selector,
-    /// The name of the version label, or empty.
+    /// The name of the label that holds each process's version. Empty if no process has such a label.
     pub version_label: String,
     /// The processes that have profiles.
     pub processes: Vec<FleetProcess>,
 }
 
 impl Fleet {
-    /// Creates a fleet. Its version label is the first of `version_labels` that any process has.
+    /// Creates the set of processes, leaving out those without profiles. The first of `version_labels` that any process has becomes the
+    /// label that identifies versions.
     pub fn new(selector: Selector, mut processes: Vec<FleetProcess>, version_labels: &[String]) -> Self {
         processes.retain(|process| !process.points.is_empty());
         let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
         Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
     }
 
-    /// Like [`new`](Self::new), from readings whose cells are [`CELL_MS`] long.
+    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`CELL_MS`].
+    /// `are_states` is true for snapshot values such as memory in use.
     pub fn from_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
         let processes = readings.processes().iter().map(|process| FleetProcess {
             labels: process.labels.clone(),
@@ -193,7 +197,8 @@ impl Fleet {
         versions
     }
 
-    /// Splits the fleet by environment. Returns the name and the processes of each environment, the costliest first.
+    /// Splits the processes by environment, which labels such as the namespace define. Returns the name and the processes of each
+    /// environment, the costliest first.
     pub fn environments(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<FleetProcess>>::new();
@@ -240,8 +245,7 @@ impl Fleet {
         ProfileSelection::new(self.selector.clone(), span)
     }
 
-    /// Returns the average usage of the processes within a span, counting only the time in which at least one of them
-    /// ran.
+    /// Returns the average cost per process and the average number of processes within a span. Time in which no process ran is left out.
     pub fn usage(&self, span: TimeSpan) -> FleetUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.within(span))).max(1) as f64;
@@ -251,17 +255,19 @@ impl Fleet {
         }
     }
 
-    /// Number of pushes in the cells that begin within a span.
+    /// Returns the number of pushes within a span. Pushes are counted per ten-minute interval, and an interval counts if its first push is
+    /// in the span.
     pub fn count_pushes(&self, span: TimeSpan) -> u64 {
         self.points().filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
-    /// The stored amount that the processes used within a span.
+    /// Returns how much all processes together used within a span, in the unit of the profile type, such as nanoseconds of CPU time.
     pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
         self.processes.iter().map(|process| process.amount_in(span)).sum()
     }
 
-    /// The mean stored amount per second within a span. For a job, that includes its usual pauses.
+    /// Returns the mean usage per second of all processes together within a span, in the unit of the profile type. For a periodic job, the
+    /// mean includes the usual pauses between its runs.
     pub fn mean_in(&self, span: TimeSpan) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
@@ -273,7 +279,8 @@ impl Fleet {
         self.usage(span).together() * duty
     }
 
-    /// If most processes that run at the end of `span` started within it, returns the earliest of their start times.
+    /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
+    /// Returns the earliest of those start times.
     pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
         let running = || self.processes.iter().map(FleetProcess::span).filter(|uptime| uptime.contains(span.until_ms));
         let starts = || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
@@ -292,8 +299,8 @@ impl Fleet {
         all.map(|label| &*label.name).filter(|name| shared.get(name).is_none()).collect()
     }
 
-    /// Returns the names of the labels that distinguish the processes of one version. A single label is preferred if it
-    /// is enough.
+    /// Returns the names of the labels that distinguish the processes of one version from each other. If one label such as `pod` is enough,
+    /// only that label is returned.
     pub fn process_labels(&self) -> Vec<String> {
         let differing = self.differing_labels();
         let is_enough = |name: &&str| {
@@ -307,7 +314,7 @@ impl Fleet {
         }
     }
 
-    /// Selects one process. `labels` are the [`process_labels`](Self::process_labels).
+    /// Returns a selector that matches only `process`. `labels` must be the result of [`process_labels`](Self::process_labels).
     pub(super) fn select(&self, process: &FleetProcess, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
@@ -320,7 +327,8 @@ impl Fleet {
     }
 }
 
-/// Names the environment of a process, such as `prod/eu`. The name is empty without such labels.
+/// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
+/// deployed, and is empty without such labels.
 pub fn name_environment(labels: &Labels) -> String {
     Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/")
 }
@@ -336,7 +344,7 @@ pub(super) fn join_spans(spans: impl IntoIterator<Item = TimeSpan>, pause_ms: i6
     joined.into_iter().map(|range| TimeSpan::new(range.start, range.end - pause_ms)).collect()
 }
 
-/// The time that is within any of these spans.
+/// Returns how many milliseconds the spans cover. Time in which spans overlap counts once.
 pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
     join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
 }
@@ -347,7 +355,7 @@ fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<CellPoint> {
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
         let held_ms: i64 = periods.iter().map(ActivePeriod::held_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // Amounts without a duration are spread over their cell.
+        // If the profiles have no duration, treat them as covering one whole interval of `CELL_MS`, so that they still have a rate.
         let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();

@@ -1,7 +1,9 @@
-//! Finds functions whose memory or goroutines keep growing in most processes, during most of their uptimes (the periods between restarts).
+//! Finds leaks: functions whose memory or goroutines keep growing in most processes, during most of their uptimes (the periods between
+//! restarts).
 //!
-//! A few snapshots show which functions are suspect. Only those are then read over the whole day, each on its own. So a cache in the same
-//! process neither hides a leak nor is blamed for it.
+//! The check has two steps. First, a few snapshots show which functions may be leaking. Then the usage of each of those functions is read
+//! over the whole day. Because each function is examined separately, a cache in the same process neither hides a leak nor is reported as
+//! one.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -23,43 +25,50 @@ use crate::judge::subject::Subject;
 /// The length of the window in which leaks are searched for. Memory that only follows the load falls again within a
 /// day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
-/// A leak is *steep* if the function gains this many times as much as the rest of its process holds. A steep leak is reported after
-/// [`STEEP_MIN_MS`], without a whole day of profiles or evidence from other processes.
+/// A leak is *steep* if the function's memory grows by this many times the memory of the rest of its process. A steep leak is reported
+/// after [`STEEP_MIN_MS`]. It does not need a whole day of profiles, or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
-/// Uptimes in which the memory floor rises must cover `RISING_MIN_MS` of the window, and the fraction `RISING_PART` of
-/// the time of all uptimes.
+/// The evidence that an ordinary leak needs. Consider the uptimes (periods between restarts) in which the function's memory keeps rising.
+/// They must cover at least `RISING_MIN_MS` of the last day. They must also make up the fraction `RISING_PART` of the total length of all
+/// uptimes.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
-/// Within one uptime, a leak must add at least this fraction of what the process holds.
+/// Between two restarts, a leak must grow by at least this fraction of the process's total memory or goroutines.
 const LEVEL_PART: f64 = 0.05;
-/// Limits on the cost of one check: the processes that are read over time, the uptimes of which snapshots are read, and
-/// the suspected functions.
+/// Limits on the cost of one leak check:
+///
+/// - `PROCESSES_MAX` limits the processes that are examined.
+/// - `PROBES_MAX` limits the uptimes (periods between restarts) from which snapshots are read.
+/// - `SUSPECTS_MAX` limits the functions that are examined as possible leaks.
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// A snapshot is the average of this many cells, the time steps of length [`CELL_MS`].
+/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`CELL_MS`] are averaged.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
 /// A function that holds memory or goroutines.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeakSite {
-    /// The innermost function of the service's own code in the stacks that hold the memory.
+    /// The function to which the memory or goroutines are attributed. It is the innermost function in their stacks that is the service's
+    /// own code, as opposed to a library.
     pub function: String,
-    /// The value of the stacks that are attributed to it.
+    /// The bytes or goroutines per push in the stacks that are attributed to `function`.
     pub own: f64,
-    /// The value of all stacks that contain it.
+    /// The bytes or goroutines per push in all stacks that contain `function`.
     total: f64,
 }
 
-/// Attributes each stack to its innermost function of the service's own code, or else to its innermost one outside the runtime. Returns the
-/// largest site first, with values per push.
+/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `pushes`.
+///
+/// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
+/// innermost function outside the runtime is used.
 pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
     let rank = |name: &str| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
-    // For each node, `calls` holds its parent and its name, and `best` holds the site to which it is attributed and the
-    // rank of that site.
+    // Both lists have one entry per tree node. `calls` holds the node's parent and name. `best` holds the function to which the node's
+    // value is attributed, and that function's `rank`.
     let mut calls = vec![(0, 0)];
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
@@ -87,26 +96,27 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
 /// A confirmed leak.
 #[derive(Clone, Debug)]
 pub struct Leak {
-    /// How much more one process holds each hour.
+    /// How many bytes or goroutines one process gains per hour.
     pub per_hour: f64,
-    /// How much all running processes have gained, on average over an uptime.
+    /// The estimated bytes or goroutines that all leaking processes together gain between two restarts.
     pub held: f64,
-    /// The number of the newest processes that show the leak, and the number that were examined.
+    /// Two counts of the examined processes that ran most recently: how many show the leak, and how many there are in total.
     pub processes: [usize; 2],
-    /// The start of the first uptime that shows the leak.
+    /// When the leak was first seen: the start of the first uptime (period between restarts) that shows it, in Unix milliseconds.
     pub since_ms: i64,
-    /// The version that ran during the first uptime that shows the leak.
+    /// The version of the service that was running when the leak was first seen.
     pub version: String,
     /// Whether an earlier version ran without the leak.
     pub is_new_in_version: bool,
-    /// The profiles at the start and at the end of the newest long uptime that shows the leak.
+    /// The profiles to compare in order to see the leak. They are from the start and from the end of a recent, long period between restarts
+    /// that shows it.
     pub ends: [ProfileSelection; 2],
     /// The restarts of the processes that were examined.
     pub restarts: Vec<Restart>,
 }
 
 impl Leak {
-    /// States the leak as the rest of a sentence that begins with the service.
+    /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
     pub fn describe(&self, subject: Subject, function: &str) -> String {
         let amount = match subject {
             Subject::Goroutines => format!("{} more goroutines", format_reading(self.per_hour.max(1.0), "count")),
@@ -129,20 +139,19 @@ pub enum LeakVerdict {
     Leaks(Box<Leak>),
     /// The function does not qualify as a leak, but it has not stopped growing either.
     Unclear,
-    /// The function does not grow in the newest uptimes.
+    /// The function's memory or goroutines have not grown recently in the newest processes.
     Steady,
 }
 
-/// Which leaks could be detected with the available profiles of a service. Later variants cover more.
+/// Which leaks could be detected with the available profiles of a service. The variants are ordered from none to all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeakCoverage {
-    /// No leaks, because no process ran for 90 minutes.
+    /// No leak can be detected, because no process ran for 90 minutes without a restart.
     ShortLives,
-    /// No leaks so far. The value is the time, in Unix milliseconds, at which the service will have four hours of
-    /// profiles.
+    /// No leak can be detected until the service has four hours of profiles. The value is when that will be, in Unix milliseconds.
     TooEarly(i64),
-    /// Only steep leaks, because the service has less than 14 hours of profiles.
+    /// Only very fast ("steep") leaks can be detected, because the service has less than 14 hours of profiles.
     Steep,
     /// All leaks that the rule can detect.
     All,
@@ -156,18 +165,20 @@ pub struct LeakPlan {
     fleet: Fleet,
     /// The average memory or goroutine usage of all processes, including those that are not examined.
     usage: FleetUsage,
-    /// The last day of the service's profiles.
+    /// The time span that is checked for leaks, which is the last day of the service's profiles.
     pub window: TimeSpan,
     /// The labels that distinguish the processes.
     pub process_labels: Vec<String>,
-    /// For a few long uptimes: snapshots of their start, middle and end, each with its number of pushes.
+    /// The profiles to read first, in order to find the functions that may leak. Each entry is for one long uptime (period between
+    /// restarts). It selects the profiles at the start, middle and end of that uptime, each with their number of pushes.
     pub probes: Vec<[(ProfileSelection, u64); 3]>,
-    /// The profiles of each examined process, in which the suspected functions must be read over time.
+    /// The profiles of each examined process. For each function that may leak, the caller must read its usage over time from these
+    /// profiles.
     pub processes: Vec<ProfileSelection>,
 }
 
 impl LeakPlan {
-    /// Chooses the profiles to read. The error says why the fleet cannot show any leak.
+    /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
     pub fn new(fleet: &Fleet, subject: Subject) -> Result<Self, LeakCoverage> {
         let window = fleet.span().ok_or(LeakCoverage::ShortLives)?.last(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
@@ -192,7 +203,8 @@ impl LeakPlan {
         let mut plan = Self { subject, fleet, usage, window, process_labels, probes: Vec::new(), processes };
         let mut uptimes = plan.cut(|_, point| point.value);
         uptimes.retain(Uptime::is_long);
-        // A leak that has just been released is only in the newest uptimes.
+        // Prefer the most recent uptimes (periods between restarts), because only they can show a leak from a new release. Among those,
+        // prefer the largest growth.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
         if plan.probes.is_empty() { Err(LeakCoverage::ShortLives) } else { Ok(plan) }
@@ -204,7 +216,8 @@ impl LeakPlan {
         if covered_ms >= RISING_MIN_MS { LeakCoverage::All } else { LeakCoverage::Steep }
     }
 
-    /// Splits all processes into uptimes. `level` returns the usage for the index of a process and one of its points.
+    /// Splits the time of each process into uptimes, the periods between restarts. The callback `level` gets the index of a process and one
+    /// of its points, and returns the memory or goroutine usage at that point.
     fn cut(&self, level: impl Fn(usize, &CellPoint) -> f64) -> Vec<Uptime> {
         let uptimes = |(at, process): (usize, &FleetProcess)| {
             cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
@@ -218,7 +231,7 @@ impl LeakPlan {
 
     fn snapshots(&self, uptime: &Uptime) -> [(ProfileSelection, u64); 3] {
         let points = Vec::from_iter(self.points_of(uptime));
-        // The first and the last cell can be shared with another uptime.
+        // Skip the first and the last ten-minute interval, because they can include profiles from before or after a restart.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = TimeSpan::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
@@ -229,8 +242,8 @@ impl LeakPlan {
         })
     }
 
-    /// Returns the functions that grew in both halves of a probed uptime, the largest growth first. `probes` holds the
-    /// sites of each snapshot.
+    /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime (a
+    /// period between restarts). `probes` holds the result of [`find_sites`] for each selection in the plan's `probes`.
     pub fn choose_suspects(&self, probes: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in probes {
@@ -242,7 +255,8 @@ impl LeakPlan {
                 let [first, second] =
                     [&early, &middle].map(|sites| sites.get(&*site.function).copied().unwrap_or_default());
                 let growth = site.own - first[0];
-                // A function is read with all that it calls, so the growth of a callee must not be taken for its own.
+                // The next step reads the function's usage including its callees. So require that at least half of that growth is
+                // attributed to the function itself, or a leaking callee would be blamed on it.
                 let is_own = growth * 2.0 >= site.total - first[1];
                 if growth >= least && is_own && (second[0] - first[0]).min(site.own - second[0]) >= growth / 20.0 {
                     *growths.entry(&site.function).or_default() += growth;
@@ -258,7 +272,8 @@ impl LeakPlan {
         self.subject.rise_min().max(LEVEL_PART * level)
     }
 
-    /// Judges one function. `sums` has an entry for each of `processes`: the function's sum in each cell, by the number of the cell.
+    /// Decides whether one function leaks. `sums` has one map for each entry of `processes`, with the function's sum in each ten-minute
+    /// interval. The key is the interval's start in Unix milliseconds, divided by [`CELL_MS`].
     pub fn judge(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
         let level = |at: usize, point: &CellPoint| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
@@ -268,8 +283,8 @@ impl LeakPlan {
         let name = |uptime: &Uptime| name_of(&processes[uptime.process], &self.process_labels);
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
         let restarts = restarts.map(|uptime| Restart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
-        // A short uptime between two restarts is evidence against a leak. A short uptime with an unknown start or end
-        // is not evidence, so drop it.
+        // A restart is inferred from a drop in usage. If the usage drops twice within a short time, that is evidence against a leak, so
+        // keep the short uptime between the drops. Discard other short uptimes, which only mean that the profiles start or end there.
         uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);
@@ -281,10 +296,12 @@ impl LeakPlan {
         let is_short = |uptime: &Uptime| uptime.span.length_ms() < STEEP_MIN_MS;
         let is_steep = |uptime: &Uptime| {
             let rest = quantile(self.points_of(uptime).map(|point| point.value - level(uptime.process, point)), 0.5);
-            // A buffer that is emptied now and then looks like a series of short uptimes, so a short uptime must rise more steeply.
+            // A buffer that fills and is emptied regularly looks like a leak with frequent restarts. So if the time between restarts is
+            // short, require a steeper rise.
             uptime.rise() >= (STEEP + f64::from(is_short(uptime))) * rest
         };
-        // A restart under the same labels is only inferred from a drop. After a short uptime, the drop may just be a buffer being emptied.
+        // If a process keeps its labels, a restart is only inferred from a drop in usage. When the time between drops is short and the rise
+        // is not steep, assume a buffer that is being emptied.
         let is_buffer = |uptime: &Uptime| uptime.restarts.contains(&true) && is_short(uptime) && !is_steep(uptime);
         let rising = Vec::from_iter(uptimes.iter().filter(|uptime| uptime.keeps_rising(least) && !is_buffer(uptime)));
         let sum = |of: fn(&Uptime) -> f64| rising.iter().copied().map(of).sum::<f64>();

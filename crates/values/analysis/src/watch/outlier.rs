@@ -1,6 +1,7 @@
-//! Finds a process that uses clearly more CPU than its peers for an hour, and the function that makes the difference.
+//! Finds a process that uses clearly more CPU than its peers for an hour, and the function that causes the difference. Peers are the other
+//! processes with the same version and environment.
 //!
-//! Peers have the same version and environment. A process that only gets more of the same work has no such function, and is not reported.
+//! If a process only receives more requests, all its functions grow evenly and none stands out. Such a process is not reported.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,12 +18,13 @@ use crate::judge::kinds::CostHistory;
 use crate::judge::subject::Subject;
 
 const PEERS_MIN: usize = 2;
-/// A process is tested for the time in which it exceeds the median of its peers by this factor. Other processes are tested for their last
-/// hour.
+/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. It is then
+/// tested over that period. Other processes are tested over their last hour.
 const OVER_MEDIAN: f64 = 1.5;
 /// The minimum additional CPU use of an outlier, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
-/// Maximum number of processes that are tested in each of the two passes of [`find_outliers`].
+/// Maximum number of processes that [`find_outliers`] tests in each of its two passes. The first pass tests processes with unusually high
+/// CPU use, and the second tests any process.
 const CONTRASTS_MAX: usize = 8;
 
 /// An episode in which one process used clearly more CPU than its peers.
@@ -36,28 +38,31 @@ pub struct Outlier {
     pub version: String,
     /// The labels that distinguish the processes.
     pub process_labels: Vec<String>,
-    /// The function that makes the difference.
+    /// The function in which the process spends more CPU time than its peers do.
     pub function: String,
-    /// The measurements on which the verdict is based, in a few sentences.
+    /// A few sentences with the measurements that show the process to be an outlier.
     pub basis: String,
     /// The span of the whole episode.
     pub span: TimeSpan,
-    /// The profiles of the process and its peers, from an hour before the episode to its end.
+    /// The profiles for a chart of the outlier. They include the process and its peers, from an hour before `span` to its end.
     pub timeline: ProfileSelection,
-    /// The profiles of the peers and of the process in the last hour of the episode.
+    /// The two sets of profiles that were compared: first those of the peers, then those of the process. Both cover the last hour of
+    /// `span`.
     pub sides: [ProfileSelection; 2],
-    /// The CPU time that a peer would have used for the same work, and the CPU time that the process used, in
-    /// nanoseconds per second. Both are for the last hour of the episode.
+    /// The expected and the actual CPU use of the process in the last hour of `span`, in nanoseconds per second. The expected use is what a
+    /// peer would have needed for the same requests.
     pub rates: [f64; 2],
 }
 
-/// Finds the processes that use clearly more CPU than their peers, and returns the newest episode of each.
+/// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
+/// period in which that happened.
 pub fn find_outliers(fleet: &Fleet, stacks: StackReader<'_>) -> Vec<Outlier> {
     let split =
         |(_, own): (String, Fleet)| own.versions().into_iter().map(move |version| own.filter_by_version(&version.name));
     let groups: Vec<Fleet> = fleet.environments().into_iter().flat_map(split).collect();
     let mut outliers: Vec<Outlier> = Vec::new();
-    // The second pass, with the factor 0, also tests the processes whose total does not stand out.
+    // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
+    // processes whose total CPU use looks normal.
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
@@ -78,7 +83,8 @@ pub fn find_outliers(fleet: &Fleet, stacks: StackReader<'_>) -> Vec<Outlier> {
     outliers
 }
 
-/// Returns each process of a group that used at least `factor` times the median for an hour, with the newest such span.
+/// Returns the processes of `group` whose CPU use was at least `factor` times the group's median for an hour or more. Each comes with the
+/// most recent such period.
 fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &FleetProcess, TimeSpan)> {
     let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeSpan)>> = BTreeMap::new();
     for (at, process) in group.processes.iter().enumerate() {
@@ -103,7 +109,8 @@ fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &FleetProcess, Time
 fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: StackReader<'_>) -> Option<Outlier> {
     let labels = group.process_labels();
     let hour = span.last(HOUR_MS);
-    // A selector cannot exclude a combination of labels, so the peers differ in the label that leaves most of them.
+    // The peers must be selected with a single `!=` matcher, because a selector cannot exclude a combination of labels. Use the label for
+    // which that matcher keeps the most other processes.
     let others = |name: &str| -> Vec<&FleetProcess> {
         group.processes.iter().filter(|other| other.labels.get(name) != process.labels.get(name)).collect()
     };
@@ -118,7 +125,8 @@ fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: St
     let call_paths = CallPaths::new(Subject::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
-        // Peers receive the same mix of requests at the same time, so all work is treated as one kind.
+        // The peers receive the same mix of requests at the same time as the process. So no history is needed to distinguish kinds of
+        // request, and the peers' costs serve as its only entry.
         let history = CostHistory::from_runs([vec![(&columns[0], 0)]]);
         let to_side = |side: usize| {
             let part = &sides[side];
@@ -128,7 +136,8 @@ fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: St
             .judge()
             .ok()?
     };
-    // Test the whole hour first, and read its individual periods only if that shows enough growth.
+    // First test the hour as a whole, which needs no further query. Only if that shows enough extra CPU use, read the hour in shorter
+    // periods for the full test.
     judge(&[]).filter(|judged| judged.growth.excess() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIOD_COUNT as i64;
     let read_period = |at: usize| call_paths.map_tree(&stacks(&own.part(TimeSpan::new(edge(at), edge(at + 1)))));

@@ -18,9 +18,9 @@ use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
 use crate::judge::subject::Subject;
 use crate::percent::format_percent;
 
-/// The size of a drift is measured over this much time at its end.
+/// The size of a drift (a slow growth in cost without a single start) is measured over this much time at the drift's end.
 pub(super) const DRIFT_SIDE_MS: i64 = 3 * SIDE_MS;
-/// A release that has less than this fraction of the service's work is treated as a canary or a staging deployment.
+/// A release that accounts for less than this fraction of the service's cost is treated as a canary or a staging deployment.
 const CANARY_PART: f64 = 0.25;
 
 /// The event that coincides with the start of a regression.
@@ -38,45 +38,46 @@ pub enum RegressionCause {
     Drift,
 }
 
-/// The details of how a regression began. They are stored with its finding, so that later checks can track the
-/// regression.
+/// The details of how a regression began. They are stored with the finding that reports the regression, so that later checks can keep
+/// measuring it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RegressionOnset {
     /// The event that coincides with the start of the regression.
     pub cause: RegressionCause,
-    /// Neighbouring releases that may have caused the regression instead.
+    /// The versions that were released just before or after the blamed version, and that may have caused the regression instead.
     pub other_versions: Vec<String>,
-    /// The additional cost as a fraction of the mean of the costs before and after. It is 0 in findings that older
-    /// Flamelake versions stored.
+    /// The relative size of the regression: the additional cost, divided by the mean of the costs before and after. For example, a doubling
+    /// gives 2/3. It is 0 in findings that older Flamelake versions stored.
     pub rise: f64,
-    /// The cost per request before the regression, in the stored unit, for each environment in which request counts
-    /// revealed it.
+    /// The cost per request before the regression, keyed by environment name, in the unit of the profile type. It has only the environments
+    /// in which the regression was detected from request counts.
     pub per_request: BTreeMap<String, f64>,
-    /// The function whose growth is measured, if that is not the named one. It is then a library function, or a caller.
+    /// The function whose growth is measured, if it differs from the function that is named as the cause; otherwise empty. It is a library
+    /// function, or a caller of the named function.
     pub measured_function: String,
     /// The likely cause of the growth.
     pub explanation: Explanation,
 }
 
-/// A function that costs more than it did, for the same work.
+/// A function that costs more than it did before, even after allowing for changes in traffic.
 #[derive(Clone, Debug, Default)]
 pub struct Regression {
-    /// The function to name as the cause. Empty if the cost of all code grew evenly.
+    /// The function that is reported as the cause. Empty if all code became more expensive by about the same factor.
     pub function: String,
     /// Further functions that cost more.
     pub others: Vec<String>,
     /// The versions before and after the start of the regression.
     pub versions: [String; 2],
-    /// The profiles that were compared.
+    /// The two sets of profiles that were compared: first the baseline without the regression, then the profiles with it.
     pub sides: [ProfileSelection; 2],
     /// When the regression first appeared in the profiles.
     pub since_ms: i64,
-    /// The measurements on which the verdict is based, in a few sentences. Empty if the cost of all code grew evenly.
+    /// A few sentences with the measurements that show the regression. Empty if all code became more expensive by about the same factor.
     pub basis: String,
     /// How the regression began.
     pub onset: RegressionOnset,
-    /// The course of the regression in each environment in which it could be measured, the costliest first.
+    /// How the regression has developed in each environment in which it could be measured, the costliest environment first.
     pub courses: Vec<RegressionCourse>,
 }
 
@@ -89,9 +90,9 @@ pub struct RegressionCourse {
     pub seen_ms: Option<i64>,
     /// Whether the regression is still present.
     pub is_open: bool,
-    /// The size of the regression, in stored amounts per second.
+    /// The actual and the expected cost, in the profile type's unit per second. Their difference is the size of the regression.
     pub(super) growth: CostGrowth,
-    /// The total cost of the affected processes, in stored amounts per second.
+    /// The total cost of the affected processes, in the profile type's unit per second.
     pub(super) affected: f64,
 }
 
@@ -101,12 +102,12 @@ impl Regression {
         self.courses.iter().any(|course| course.is_open)
     }
 
-    /// Returns the growth in stored amounts per second, and a sentence that describes it. `total` is the cost of the
-    /// whole service.
+    /// Returns the size of the regression, and a sentence that describes it. `total` is the cost of the whole service. Both costs are in
+    /// the profile type's unit per second.
     pub fn describe(&self, subject: Subject, total: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
         let part = courses().map(|course| course.affected).sum::<f64>() / total;
-        // A canary has little of the work, so its growth is scaled up to what a full rollout would cost.
+        // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
         let is_projected =
             self.is_open() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
@@ -136,7 +137,8 @@ impl Regression {
         (growth, text + &self.onset.explanation.describe(&self.function, str::to_owned))
     }
 
-    /// Measures the regression in each slice since `since_ms`. Without a `baseline` from this environment, it reads the time before the start.
+    /// Tracks the regression in one environment, by measuring it in each time slice since `since_ms`. `baseline` holds this environment's
+    /// slices from before the regression. If it is `None`, the profiles before the regression's start are read instead.
     pub(super) fn follow(
         &self,
         timeline: &Timeline<'_>,
@@ -153,7 +155,8 @@ impl Regression {
                     .times(slice.column.total()),
             )
         };
-        // If all code grew evenly, no function stands out, so the version of a slice decides whether it is affected.
+        // If all code became slower by the same factor, there is no single function to measure. A time slice then counts as affected if it
+        // belongs to the version that introduced the regression.
         let by_version = |slice: &&Slice| {
             let side = self.versions.iter().position(|version| *version == timeline.stages[slice.stage].version)?;
             let growth = CostGrowth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
@@ -180,7 +183,7 @@ impl Regression {
             } else {
                 clear_ms += slice.span.within(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
-            // If the growth returns after two hours without it, that is a new regression.
+            // Stop once the extra cost has been absent for two hours. If it returns after that, it is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {
                 break;
             }
@@ -192,8 +195,8 @@ impl Regression {
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
         let (slices, growths): (Vec<&Slice>, Vec<CostGrowth>) = affected.into_iter().unzip();
         let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
-        // Use the share of affected processes in the last hour, so that an earlier canary phase does not lower the
-        // mean.
+        // Measure which share of the environment's cost comes from the affected versions. Use only the last affected hour, so that an
+        // earlier canary phase does not lower that share.
         let end = span_of(&slices).last(SIDE_MS);
         let reach = versions.iter().map(|version| fleet.filter_by_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
@@ -203,7 +206,8 @@ impl Regression {
         Some(RegressionCourse { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
     }
 
-    /// Returns the growth in samples for each slice in which the function can be judged.
+    /// Returns the function's actual and expected cost in each time slice of `later`, counted in samples. An entry is `None` if the
+    /// expected cost cannot be estimated for enough of the function's call paths.
     fn measure(
         &self,
         timeline: &Timeline<'_>,

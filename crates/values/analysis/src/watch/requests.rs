@@ -18,20 +18,21 @@ const GROWTH_MIN: f64 = 0.1;
 /// One time series of request rates.
 #[derive(Clone, Debug)]
 pub struct RequestSeries {
-    /// The labels that say where the requests were served, such as the namespace. The series applies to every process
-    /// whose labels do not contradict them.
+    /// The labels that say where the requests were served, such as the namespace. The series applies to a process unless the process has a
+    /// different value for one of these labels.
     pub labels: Labels,
-    /// The requests per second, by the index of the cell (Unix milliseconds divided by [`CELL_MS`]).
+    /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by [`CELL_MS`].
     pub cells: BTreeMap<i64, f64>,
 }
 
-/// The cost and the requests of one environment, by the number of the cell.
+/// The cost per second and the requests per second of one environment, for each ten-minute interval. The key is the interval's start
+/// divided by [`CELL_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
 impl Requests {
-    /// Pairs the cost of an environment with its request rates. Series that also count much work of the service's other
-    /// environments are ignored, so the result can be empty.
+    /// Pairs the cost of an environment with its request rates. A request series is used only if more than 90 % of the cost of the
+    /// processes that it applies to is in this environment. The result is empty if no series qualifies.
     pub(super) fn new(all: &[RequestSeries], environment: &Fleet, service: &Fleet) -> Self {
         let cost = |fleet: &Fleet, series: &RequestSeries| -> f64 {
             // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses
@@ -54,13 +55,13 @@ impl Requests {
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
             *counts.entry(*cell).or_default() += 1.0;
         }
-        // A cell with fewer series than usual lacks some of its requests.
+        // Drop the intervals in which fewer request series than usual have a value, because some of their requests were not counted.
         let usual = quantile(counts.values().copied(), 0.5);
         cells.retain(|cell, (cost, _)| *cost > 0.0 && counts[cell] >= usual);
         Self(cells)
     }
 
-    /// The mean cost and requests per second in the cells that are mostly within a span.
+    /// Returns the mean cost per second and the mean requests per second, over the ten-minute intervals that are mostly within `span`.
     fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
         let [first, end] = [span.from_ms, span.until_ms].map(|at_ms| (at_ms + CELL_MS / 2).div_euclid(CELL_MS));
         let count = self.0.range(first..end).count() as f64;
@@ -70,22 +71,25 @@ impl Requests {
             .reduce(|sum, cell| (sum.0 + cell.0, sum.1 + cell.1))
     }
 
-    /// Returns the mean cost per request within a span, in the stored unit.
+    /// Returns the mean cost per request within a span, in the unit of the profile type, such as nanoseconds.
     pub(super) fn cost_in(&self, span: TimeSpan) -> Option<f64> {
         self.mean_in(span).map(|(cost, requests)| cost / requests)
     }
 
-    /// Returns the growth, and the cost per request before it, if every slice of the candidate exceeds what the history explains.
+    /// Checks whether the cost per request grew from the baseline, `sides[0]`, to the later time slices in `sides[1]`. Every later slice
+    /// must exceed the baseline by more than the usual variation. If so, returns the growth and the baseline's cost per request.
     pub(super) fn compare(&self, sides: [&[&Slice]; 2], all: &[Slice]) -> Option<(CostGrowth, f64)> {
         let before = self.mean_in(span_of(sides[0]))?;
         let after = self.mean_in(span_of(sides[1]))?;
         let earlier = all.iter().filter(|slice| slice.span.until_ms <= span_of(sides[0]).until_ms);
         let history: Vec<(f64, f64)> = earlier.filter_map(|slice| self.mean_in(slice.span)).collect();
-        // How much the cost per request usually changes between slices that are two apart. That sets the threshold.
+        // Measure how much the cost per request normally varies, by comparing each earlier time slice with the slice two positions later. A
+        // reported growth must clearly exceed that variation.
         let moves = history.windows(3).map(|means| (means[2].0 / means[2].1 / means[0].0 * means[0].1).ln().abs());
         let least = (STANDARD_ERRORS_MIN * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
-        // A fall in requests may only mean missing counts, and constant work costs more per request when there are few. So fewer requests
-        // do not lower the expected cost, and after a clear fall nothing is reported.
+        // A drop in requests raises the cost per request without any regression: counts may be missing, or fixed costs are spread over
+        // fewer requests. So the expected cost assumes at least the baseline's request rate. After a clear drop in requests, nothing is
+        // reported.
         let usual = before.0 / before.1;
         let exceeds = |slice: &&Slice| {
             self.mean_in(slice.span).is_some_and(|mean| mean.0 >= (1.0 + least) * usual * mean.1.max(before.1))

@@ -1,8 +1,8 @@
-//! Searches each environment of a service for the moments at which a function became more expensive, and identifies the
-//! event that coincides with each.
+//! Searches each environment of a service for the moments at which a function became more expensive. For each moment, it identifies the
+//! coinciding event, such as a release or a restart.
 //!
-//! At every boundary between two slices of time, the profiles before and after it are compared in a [`Contrast`]. If a version begins at
-//! that boundary, the result is also the verdict on that release.
+//! The profiled time is divided into slices. At every boundary between two slices, a statistical test ([`Contrast`]) compares the profiles
+//! before and after. If a new version starts at that boundary, the test also decides whether the release passes.
 
 use flamelake_model::{DAY_MS, HOUR_MS};
 
@@ -16,13 +16,15 @@ use crate::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERI
 use crate::judge::growth::{NoVerdictReason, describe_doubt};
 use crate::judge::subject::Subject;
 
-/// How far back the profiles are read from which the usual behaviour of a service is learnt.
+/// How far back profiles are read in order to learn how much a service's costs normally vary.
 pub const HISTORY_MS: i64 = DAY_MS;
-/// The time after its first profile at which a running release can get the verdict "pass".
+/// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
+/// time that is compared.
 pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
-/// A baseline with fewer samples than this is extended into the past, up to a length of [`BASELINE_MAX_MS`].
+/// The baseline of a comparison should have at least this many samples. If it has fewer, it is extended into the past, up to a length of
+/// [`BASELINE_MAX_MS`].
 const BASELINE_SAMPLES: f64 = 20_000.0;
 const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
 /// A release does not pass if the noise could hide a regression of more than this fraction of the service's cost.
@@ -31,8 +33,8 @@ const UNSEEN_MAX: f64 = 0.25;
 /// The result of checking a release in one environment.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RolloutOutcome {
-    /// No regression was found. The value is the size of a regression that would have been detected, as a fraction of
-    /// the service's cost.
+    /// No regression was found. The value is the smallest regression that the check would have detected, as a fraction of the service's
+    /// cost.
     Pass(f64),
     /// The release caused the regression with this index in [`RegressionSearch::regressions`].
     Fail(usize),
@@ -49,12 +51,13 @@ pub struct Rollout {
     pub environment: String,
     /// When the version's first profile was taken in this environment.
     pub since_ms: i64,
-    /// The previous version and the profiles of both sides, if a comparison took place.
+    /// The previous version, followed by the two sets of profiles that were compared: those of the previous version and those of this one.
+    /// `None` if no comparison took place.
     pub compared: Option<(String, [ProfileSelection; 2])>,
     /// The result of the check.
     pub outcome: RolloutOutcome,
-    /// A sentence about a kind of request whose cost grew, which may be due to more requests. Empty if no kind grew,
-    /// or if requests are counted.
+    /// A caveat about the result, in one sentence. It names a kind of request whose total cost grew, which may mean either more requests or
+    /// slower code. Empty if no kind grew, or if request counts are available.
     pub doubt: String,
 }
 
@@ -63,24 +66,25 @@ pub struct Rollout {
 pub struct RegressionSearch {
     /// The measurement that is searched, such as CPU time.
     pub subject: Subject,
-    /// The span that is searched for changes without a release. Its end is treated as the current time.
+    /// The time span that is searched for regressions that did not come with a release. Its end is treated as the current time.
     pub span: TimeSpan,
-    /// The versions to judge, each with the name of its environment.
+    /// The releases to check, as pairs of a version and an environment name.
     pub due: Vec<(String, String)>,
     /// Whether a running release stays pending until it has a full hour of profiles. If false, half an hour is enough
     /// for a pass.
     pub may_wait: bool,
     /// The requests of the service, if they are counted.
     pub requests: Vec<RequestSeries>,
-    /// Holds the known regressions before the search. The search appends new ones, and adds the course in every
-    /// environment to each.
+    /// Both input and output. Before the search, it holds the regressions that are already known. The search appends new ones, and records
+    /// for every regression how it has developed in each environment.
     pub regressions: Vec<Regression>,
-    /// The result for each due version that has profiles.
+    /// The result for each release in `due` that has profiles.
     pub rollouts: Vec<Rollout>,
 }
 
 impl RegressionSearch {
-    /// Searches the environments one after the other, so that only one timeline is in memory.
+    /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
+    /// time, so that only that environment's stacks are in memory.
     pub fn run(&mut self, service: &Fleet, stacks: StackReader<'_>) {
         for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
@@ -108,9 +112,10 @@ struct Scan<'a> {
     search: &'a mut RegressionSearch,
     timeline: &'a Timeline<'a>,
     requests: Requests,
-    /// The course of each regression in this environment, in the order of [`RegressionSearch::regressions`].
+    /// How each regression has developed in this environment, in the order of [`RegressionSearch::regressions`].
     courses: Vec<Option<RegressionCourse>>,
-    /// The start times of regressions. A baseline never extends across one of these times.
+    /// The start times of known regressions. The baseline of a comparison never extends across one of these times, because it would mix
+    /// costs from before and after.
     cuts_ms: Vec<i64>,
 }
 
@@ -120,7 +125,8 @@ impl<'a> Scan<'a> {
         let version = own.version.clone();
         let environment = self.timeline.name.clone();
         let is_same = |rollout: &Rollout| rollout.version == version && rollout.environment == environment;
-        // A rollback is not a new release, but a second attempt after an aborted one is.
+        // A version that returns after a rollback keeps its earlier result. The exception is a version whose first deployment was too short
+        // to be checked: discard that result, and check the new attempt.
         self.search
             .rollouts
             .retain(|rollout| !is_same(rollout) || rollout.outcome != RolloutOutcome::Open(NoVerdictReason::TooShort));
@@ -135,7 +141,8 @@ impl<'a> Scan<'a> {
         self.search.rollouts.push(rollout);
     }
 
-    /// Returns the reason why these slices are not enough for a release to pass, if there is one.
+    /// Checks whether there is enough data for a release to pass. `after` holds the time slices since the release. Returns the reason if
+    /// the data is not enough, for example because the release is too recent.
     fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<NoVerdictReason> {
         let Timeline { stages, slices, .. } = self.timeline;
         let now_ms = self.search.span.until_ms;
@@ -156,14 +163,15 @@ impl<'a> Scan<'a> {
         let since_ms = rollout.since_ms;
         let after = self.choose_candidate(stage);
         let previous = timeline.find_predecessor(stage).ok_or(NoVerdictReason::NoPredecessor)?;
-        // A release with too few profiles to pass can still fail after a few minutes, under the higher thresholds of an early check.
+        // A release that has too few profiles to pass can still fail, if it has run for a few minutes. Such an early check uses higher
+        // thresholds.
         let span = span_of(&after);
         let obstacle = self.find_obstacle(stage, &after);
         if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIOD_COUNT || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
-        // While a canary runs, the old version serves the same mix of requests and is the best baseline. That does not
-        // apply to a few leftover pods of a rollout.
+        // If the old version keeps running beside a canary, it serves the same mix of requests at the same time, which makes it the best
+        // baseline. Require a quarter of its earlier processes, so that a few pods left over from a rollout do not count.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
         let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
@@ -177,8 +185,8 @@ impl<'a> Scan<'a> {
         let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
         let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
         let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, sides));
-        // If no single function stands out, all code may have become slower. Check against old processes that still
-        // run, or against request counts.
+        // If no single function grew more than the others, all code may have become slower. To detect that, compare with old processes that
+        // are still running, or use request counts.
         if found.is_none() && !is_early {
             let growth = is_beside.then(|| beside::compare_processes([&old.fleet, &new.fleet], since_ms, span));
             let of_all = |growth| {
@@ -190,7 +198,7 @@ impl<'a> Scan<'a> {
             };
             found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, RegressionCause::Release));
         }
-        // A regression that was found from request counts stays in force while those counts are unavailable.
+        // If this release's regression was detected from request counts, and those counts are now unavailable, the release still fails.
         let is_counted = |known: &Regression| {
             (known.onset.cause, &known.versions[1]) == (RegressionCause::Release, &new.version)
                 && known.onset.per_request.contains_key(&timeline.name)
@@ -215,8 +223,8 @@ impl<'a> Scan<'a> {
         Ok(outcome)
     }
 
-    /// Returns the slices of the first hour of a stage. If the stage is short, the versions that follow it are included, because they
-    /// contain its code too.
+    /// Returns the time slices in which a release is tested: the first hour of its stage (the period in which its version ran). If the
+    /// stage is short, slices of the following versions are added, because they contain the release's code too.
     fn choose_candidate(&self, stage: usize) -> Vec<&'a Slice> {
         let mut slices = Vec::new();
         let mut last = stage;
@@ -238,8 +246,9 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// Returns the slices of the last hour of a stage before `until_ms`, or more if they have few samples. If the stage is short, slices of
-    /// the versions before it are added.
+    /// Returns the time slices that serve as the baseline of a comparison. They are the last hour before `until_ms` in the given stage (the
+    /// period in which one version ran). More time is used if that hour has few samples. If the stage is short, slices of earlier versions
+    /// are added.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
         let cut_ms = self.cuts_ms.iter().copied().filter(|cut| *cut < until_ms - CELL_MS / 2).max().unwrap_or(i64::MIN);
         let mut slices = Vec::new();
@@ -263,8 +272,9 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// Decides whether the growth is due to this release, since a side can span several. The first release of the candidate must show at
-    /// least half of the growth. Neighbouring releases that may have caused it are named too.
+    /// Decides whether a detected growth is due to the release under test. The time before and the time after the release can each include
+    /// several short-lived versions. The tested release itself must show at least half of the growth. The result also lists neighbouring
+    /// releases that may have caused it instead.
     fn blame_release(
         &self,
         contrast: &Contrast<'_>,
@@ -284,7 +294,8 @@ impl<'a> Scan<'a> {
         (part >= 0.5).then_some(found)
     }
 
-    /// Searches a stage for sudden changes without a release, by trying each slice as the start of the change.
+    /// Searches for sudden increases in cost that did not come with a release. It tries each time slice of the stage (the period in which
+    /// one version ran) as the start of the increase.
     fn find_steps(&mut self, stage: usize) {
         let timeline = self.timeline;
         let slices = self.timeline.slices_of_stage(stage);
@@ -307,15 +318,16 @@ impl<'a> Scan<'a> {
                 }
                 continue;
             };
-            // Confirm the result with a history that includes the time after the change. After a code change, the
-            // function follows its controls again. After a traffic change, it does not.
+            // Repeat the test with a history that includes the time after the change. After a code change, the function's cost again rises
+            // and falls with its controls (other code that serves the same requests). After a change in traffic, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
             let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), ContrastPurpose::Step);
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
             }
-            // Estimate when the change began. A slice that shows a third of the full growth spent a third of its time after the change.
+            // Estimate when the change began within a time slice. For example, if a slice shows a third of the full growth, the change
+            // began a third of the slice's length before its end.
             let share = |slices: &[&Slice]| {
                 contrast.measure(&judged.measured, &add_up(slices)).excess() / add_up(slices).total()
             };
@@ -330,8 +342,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Looks for a *drift*, a slow growth without a single start, by comparing the last hours with the first. No quarter of the time
-    /// between them may have three quarters of the growth or more.
+    /// Looks for a *drift*, a slow growth without a single start, by comparing the last hours of the profiles with the first. The growth
+    /// must be gradual. To check that, the time is split into quarters, and each quarter must contribute less than 75 % of the growth.
     fn find_drift(&mut self) {
         let timeline = self.timeline;
         let all = span_of(&timeline.slices.iter().collect::<Vec<_>>());
@@ -358,7 +370,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Uses request counts to check whether all code costs more per request, which no single function would show.
+    /// Uses request counts to check whether the total cost per request grew. This detects a uniform slowdown of all code, which a
+    /// comparison between functions cannot show.
     fn compare_requests(&self, sides: [&[&Slice]; 2], cause: RegressionCause) -> Option<Regression> {
         let (growth, usual) = self.requests.compare(sides, &self.timeline.slices)?;
         let found = self.describe(DetectedRegression { growth, ..DetectedRegression::default() }, sides, cause);
@@ -394,14 +407,16 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds a regression, unless it is known from an earlier search or another environment. Returns its position.
+    /// Adds a regression, unless it is already known from an earlier search or another environment. Returns its index in
+    /// [`RegressionSearch::regressions`].
     fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
         let of_contrast = new.courses.pop();
         let paths = |regression: &Regression| {
             self.timeline.call_paths.find(&regression.function).map_or(&[][..], |function| &function.paths)
         };
-        // A release has at most one regression. Any other regression matches a known one in the same code, if that began at about the same
-        // time or was still going on.
+        // Decide whether `new` is already known. Two regressions from releases are the same if they name the same version. A regression
+        // without a release matches a known one in the same code. The known one must have begun at about the same time, or still have been
+        // present when `new` began.
         let is_same = |(old, here): (&Regression, &Option<RegressionCourse>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;

@@ -1,4 +1,5 @@
-//! The stacks of one environment over time: each version's time is a stage, and each stage is cut into slices.
+//! The call stacks of one environment over time. The period in which one version ran is called a *stage*. Each stage is divided into time
+//! *slices*, whose stacks are read and compared.
 
 use std::cell::LazyCell;
 
@@ -11,20 +12,22 @@ use crate::judge::growth::FleetUsage;
 use crate::judge::kinds::CostHistory;
 use crate::judge::subject::Subject;
 
-/// The preferred length of each side of a comparison. A release needs at least half of this time to pass.
+/// The preferred length of each of the two periods that are compared: the baseline, and the time after a change. A release must run for at
+/// least half of this time to pass.
 pub(super) const SIDE_MS: i64 = HOUR_MS;
-/// The number of slices in a day, and in the history that a comparison uses. A timeline has at most about four times as
-/// many.
+/// The number of time slices into which a day of profiles is divided. A comparison also learns the normal variation from about this many
+/// earlier slices. A timeline has at most about four times as many slices.
 const SLICES: usize = 48;
-/// Only the newest stages are read, which limits the memory.
+/// Maximum number of stages (periods in which one version ran) in a timeline. Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
-/// Maximum number of individual processes that are read per side.
+/// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
-/// The error that one starting process adds to a function's measured time, because the process behaves differently
-/// while it warms up.
+/// How much measurement error each newly started process adds, expressed as process running time. A process behaves differently while it
+/// warms up, which distorts the costs of its functions.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
-/// The time in which one version ran, until another version started. A version that comes back begins a new stage.
+/// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
+/// stage.
 #[derive(Debug)]
 pub(super) struct Stage {
     pub(super) version: String,
@@ -35,7 +38,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// Lists the stages of a fleet by their start.
+    /// Divides the time of these processes into stages (periods in which one version ran), oldest first.
     fn list(fleet: &Fleet) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(TimeSpan, &str)> =
@@ -69,8 +72,9 @@ impl Stage {
         self.span().until_ms
     }
 
-    /// Cuts the time after the warm-up into slices. The first hour gets at least one slice per period of a contrast. A short stage is
-    /// exempt if a later stage follows, because they are judged together.
+    /// Divides the stage's time after the warm-up into slices of about `slice_ms`. The first hour gets at least [`PERIOD_COUNT`] slices,
+    /// because the statistical test needs that many periods. A short stage that is not the newest needs only one slice, because it is
+    /// tested together with the following stage.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -86,7 +90,7 @@ impl Stage {
     }
 }
 
-/// The samples of one stage within one time span.
+/// The samples of one version of a service within one short time span. Regression checks compare these slices with each other.
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) stage: usize,
@@ -105,22 +109,23 @@ pub(super) fn add_up(slices: &[&Slice]) -> CostColumn {
     CostColumn::sum(slices.iter().map(|slice| &slice.column))
 }
 
-/// All slices of one environment, as sample counts on one shared set of call paths.
+/// The costs of one environment over time, divided into time slices. All slices count their samples on the same set of call paths, so that
+/// they can be compared.
 pub(super) struct Timeline<'a> {
     pub(super) subject: Subject,
     /// The name of the environment.
     pub(super) name: String,
     pub(super) fleet: Fleet,
     pub(super) stages: Vec<Stage>,
-    /// The slices, sorted by stage and then by time. Slices without samples are left out.
+    /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
     stacks: StackReader<'a>,
 }
 
 impl<'a> Timeline<'a> {
-    /// Reads the timeline of a fleet, or returns `None` if it has no profiles. The call paths are chosen from the whole
-    /// time and from the newest hours.
+    /// Reads the stacks of these processes for each time slice. Returns `None` if they have no profiles. The call paths to track are chosen
+    /// from two trees: one for the whole time, and one for the newest hours.
     pub(super) fn read(subject: Subject, name: String, fleet: Fleet, stacks: StackReader<'a>) -> Option<Self> {
         let stages = Stage::list(&fleet);
         let parts =
@@ -150,13 +155,15 @@ impl<'a> Timeline<'a> {
         self.slices.iter().filter(|slice| slice.stage == stage).collect()
     }
 
-    /// Selects the profiles of those `slices` that belong to `stage`.
+    /// Returns a selection of the profiles in `slices`, restricted to the stage (the period in which one version ran) with the index
+    /// `stage`.
     pub(super) fn part(&self, stage: usize, slices: &[&Slice]) -> ProfileSelection {
         let own: Vec<&Slice> = slices.iter().copied().filter(|slice| slice.stage == stage).collect();
         self.stages[stage].fleet.part(span_of(&own))
     }
 
-    /// Returns the stage that had the most running processes when `stage` began, or else the stage that ended last.
+    /// Finds the version that a release replaced. `stage` and the result are indexes into `stages`. The result is the earlier stage with
+    /// the most running processes when `stage` began. If none was running, it is the stage that ended last.
     pub(super) fn find_predecessor(&self, stage: usize) -> Option<usize> {
         let since_ms = self.stages[stage].span().from_ms;
         let earlier = self.slices.iter().filter(|slice| slice.stage < stage && slice.span.from_ms < since_ms);
@@ -169,8 +176,9 @@ impl<'a> Timeline<'a> {
         })
     }
 
-    /// Builds a history from the newest slices up to `until_ms`. Slices are never compared across stages, or across the
-    /// known changes at `cuts_ms`.
+    /// Collects the newest time slices up to `until_ms`, from which a test learns how much costs normally vary. The slices are split into
+    /// separate runs at each change of version, and at the known regressions in `cuts_ms`. Only slices within one run are compared with
+    /// each other.
     pub(super) fn history(&self, until_ms: i64, cuts_ms: &[i64]) -> CostHistory<'_> {
         let is_whole =
             |slice: &&Slice| slice.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| slice.span.contains(*cut));
@@ -178,21 +186,24 @@ impl<'a> Timeline<'a> {
         let code = |slice: &Slice| (slice.stage, cuts_ms.iter().filter(|cut| **cut < slice.span.from_ms).count());
         let mut freedom = 0;
         CostHistory::from_runs(slices.chunk_by(|left, right| code(left) == code(right)).rev().map_while(|run| {
-            // The first slice of a run serves only as a reference, so it adds no degree of freedom.
+            // Variation is measured between the slices of one run, so a run of n slices adds n − 1 degrees of freedom. Stop once there are
+            // `SLICES` of them.
             let count = (freedom < SLICES).then(|| run.len().min(SLICES - freedom + 1))?;
             freedom += count - 1;
             Some(run.iter().rev().take(count).map(|slice| (&slice.column, slice.process_ms)).collect())
         }))
     }
 
-    /// Builds a history from the first day. It is split into runs of six hours, so that slow growth is not mistaken for
-    /// a separate kind of work.
+    /// Collects the first day's time slices, from which the test for slow growth learns how much costs normally vary. Slices are compared
+    /// only within blocks of six hours. Otherwise, a slowly growing function would look like a separate kind of request whose traffic is
+    /// rising.
     pub(super) fn history_for_drift(&self) -> CostHistory<'_> {
         let from_ms = self.slices.first().map_or(0, |slice| slice.span.from_ms);
         self.history(from_ms + 24 * HOUR_MS, &[6, 12, 18].map(|hours| from_ms + hours * HOUR_MS))
     }
 
-    /// Prepares the contrast of two lists of slices, neither of which is empty.
+    /// Prepares the statistical comparison of the baseline's time slices, `sides[0]`, with the later slices in `sides[1]`. Neither list may
+    /// be empty.
     pub(super) fn prepare<'b>(
         &'b self,
         sides: [&'b [&'b Slice]; 2],
@@ -213,7 +224,8 @@ impl<'a> Timeline<'a> {
             let own = fleet.usage(*span);
             usage.per_process += own.per_process / slices.len() as f64;
             usage.processes += own.processes / slices.len() as f64;
-            // Count only the processes that start in the middle of a run. Every run of a job warms up in the same way, which adds no noise.
+            // Count the processes that started while their version was already running, because their warm-up adds noise. Skip those that
+            // start right after a pause: a periodic job warms up in the same way each time.
             let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
             starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
         }
@@ -227,7 +239,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Reads the oldest processes of the longest stage, which are the least likely to be warming up.
+    /// Reads the costs of a few individual processes, using the version that ran longest within `slices`. It chooses the oldest processes,
+    /// which are the least likely to be warming up.
     fn read_processes(&self, slices: &[&Slice]) -> Vec<CostColumn> {
         let stages = slices.chunk_by(|left, right| left.stage == right.stage);
         let own = stages.max_by_key(|own| span_of(own).length_ms()).unwrap_or(slices);

@@ -11,33 +11,39 @@ use crate::judge::noise::quantile;
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
-/// An uptime has this many parts, each with its own floor.
+/// Each uptime (period between restarts) is divided into this many equal parts. The lower quartile of the usage, called the floor, is
+/// computed for each part.
 const PARTS: usize = 6;
-/// A drop counts as a restart if it exceeds all three of these: a part of what was gained since the last restart, a part of the level
-/// before the drop, and a multiple of the usual change between two points.
+/// A drop in usage counts as a restart if it exceeds all three of these thresholds:
+///
+/// - `LOST_OF_GAIN` times the growth since the last restart,
+/// - `LOST_OF_LEVEL` times the usage before the drop,
+/// - `LOST_OF_JITTER` times the median change between consecutive points.
 const LOST_OF_GAIN: f64 = 0.6;
 const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
-/// Growth counts as levelling off if it decays faster than an exponential curve with this time constant.
+/// Distinguishes a filling cache from a leak. Growth is attributed to a cache if its rate falls faster than an exponential decay with this
+/// time constant.
 const LEVELLING_MS: f64 = 7.0 * HOUR_MS as f64;
 
-/// The time span of one cell, and the memory or goroutine usage of a process within it.
+/// The time span of one ten-minute interval, and the memory or goroutine usage of a process within it.
 pub(super) type CellLevel = (TimeSpan, f64);
 
-/// The time between two restarts.
+/// The time between two restarts of a process, with measurements of how its memory or goroutine usage grew.
 #[derive(Clone, Debug)]
 pub(super) struct Uptime {
-    /// The index of the process in the fleet.
+    /// The index of the process in the list of examined processes.
     pub(super) process: usize,
     pub(super) span: TimeSpan,
     /// Whether the uptime begins with a restart, and whether it ends with one. False means that the profiles begin or
     /// end there.
     pub(super) restarts: [bool; 2],
-    /// The floor of each part. Empty if the uptime is too short.
+    /// The lower quartile of the usage in each of the [`PARTS`] equal parts of the uptime. Empty if the uptime is too short.
     floors: Vec<f64>,
-    /// The length of the uptime as a multiple of the time between its first and its last floor.
+    /// The factor that extrapolates the rise between the first and the last of `floors` to the whole uptime. It is above 1, because each
+    /// floor represents the middle of its part.
     stretch: f64,
-    /// The usual change between two points.
+    /// The median absolute change in usage between consecutive ten-minute intervals.
     jitter: f64,
 }
 
@@ -49,8 +55,8 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
     let mut lowest = f64::INFINITY;
     for at in 0..levels.len() {
         let value = |at: usize| levels[at.min(levels.len() - 1)].1;
-        // The last point before a restart can mix both uptimes, so it is skipped. The lower of the two points before it is used, so that a
-        // single spike does not look like a restart.
+        // Find the usage before a possible restart at `at`. Skip the previous point, which can mix profiles from before and after the
+        // restart. Take the lower of the two points before that, so that the end of a single spike does not look like a restart.
         let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
         let lost = high - value(at);
         let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
@@ -60,7 +66,7 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
             start = at;
             lowest = f64::INFINITY;
         }
-        // The first point of an uptime is still warming up.
+        // Leave the first point after a restart out of the minimum, because the process is still warming up then.
         lowest = if at == start + 1 { value(at) } else { lowest.min(value(at)) };
     }
     uptimes.extend((!levels.is_empty()).then(|| Uptime::new(process, &levels[start..], [start > 0, false], jitter)));
@@ -83,17 +89,18 @@ impl Uptime {
         !self.floors.is_empty()
     }
 
-    /// How much the floor rose from one part to a later one.
+    /// Returns how much the floor (the lower quartile of the usage) rose from part `from` of the uptime to part `to`.
     fn rise_between(&self, from: usize, to: usize) -> f64 {
         self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
     }
 
-    /// How much the floor rose in the whole uptime.
+    /// Returns how much the floor (the lower quartile of the usage) rose over the whole uptime.
     pub(super) fn rise(&self) -> f64 {
         self.rise_between(0, PARTS - 1) * self.stretch
     }
 
-    /// Whether the floor rose by `least`, never clearly fell, rose in most parts, and still rises at the end.
+    /// Whether the floor (the lower quartile of the usage) rises like a leak. It must rise by at least `least` in total, and never clearly
+    /// fall. It must also rise in most parts of the uptime, including the last.
     pub(super) fn keeps_rising(&self, least: f64) -> bool {
         let usual = self.rise() / PARTS as f64;
         let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
@@ -103,13 +110,14 @@ impl Uptime {
             && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
     }
 
-    /// Whether the floor rose noticeably in the second half of the uptime. The threshold is low, because a leak may
-    /// pause at night.
+    /// Whether the floor (the lower quartile of the usage) rose noticeably in the second half of the uptime. The threshold is low, because
+    /// a leak may pause at night.
     pub(super) fn has_risen_lately(&self, least: f64) -> bool {
         self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
     }
 
-    /// Returns the rise in the last third, and the rise that a filling cache would still show there, given the rise in the first third.
+    /// Returns the actual rise in usage during the last third of the uptime, and the rise that a filling cache would show there. The second
+    /// value is the rise in the first third, reduced by an exponential decay.
     pub(super) fn late_rises(&self) -> [f64; 2] {
         let decay = (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp();
         [self.rise_between(PARTS - 3, PARTS - 1), self.rise_between(0, 2) * decay]

@@ -1,10 +1,11 @@
 //! Lists the callers and the callees of a function.
 //!
-//! There is one rule for recursion. Direct repeats of a function count as one frame, and each stack is split at its innermost call of the
-//! function. The frames above that call are the callers, and those below are the callees. Every stack therefore counts once, and the first
-//! row has the same costs as the function has in the table of functions.
+//! Recursion is handled as follows. Consecutive calls of a function to itself count as one frame. Each stack is then split at its innermost
+//! call of the requested function. The frames towards the root are the callers, and those towards the leaf are the callees. Every stack
+//! therefore counts once, and the first row matches the function's row in the table of functions.
 //!
-//! Rows are found in order of cost, so the work depends on the number of rows that are listed. A cut never changes a listed number.
+//! Rows are found in order of cost, so the running time depends on the number of listed rows. A limit on rows or depth never changes the
+//! numbers in the rows that are listed.
 
 use std::cmp::Ordering;
 use std::collections::{BinaryHeap, HashMap};
@@ -17,12 +18,12 @@ use crate::cost::Cost;
 use crate::reading::Reading;
 use crate::report::CallRow;
 
-/// How much of a tree of calls is listed.
+/// Limits on the size of a list of callers or callees.
 #[derive(Clone, Copy, Debug)]
 pub struct CallLimits {
-    /// The largest distance from the function.
+    /// Maximum number of calls between the requested function and a listed row.
     pub depth: usize,
-    /// The maximum number of rows below the function. The rest of each row's children is summed up in one more row.
+    /// Maximum number of rows, not counting the requested function. If children of a row are left out, one extra row shows their sum.
     pub rows: usize,
 }
 
@@ -57,12 +58,13 @@ impl WeightedTree {
     }
 }
 
-/// A position in the walk over callers or callees: a set of stacks, and the frame of them that has been reached.
+/// A position in the traversal of callers or callees. It identifies some stacks, and the frame in those stacks that the traversal has
+/// reached.
 #[derive(Clone, Copy, Debug)]
 struct Path {
-    /// The node of the frame.
+    /// The tree node of the frame that the traversal has reached.
     at: u32,
-    /// The node that holds the costs of the stacks.
+    /// The tree node whose costs this path contributes. For callers, it stays at the requested function while `at` moves towards the root.
     source: u32,
 }
 
@@ -112,7 +114,8 @@ struct Frames<'a> {
     tree: &'a WeightedTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
-    /// The costs of each node. A total leaves out the stacks that call the function again further down.
+    /// The self cost and total cost of each node. The total leaves out stacks that call the requested function again closer to the leaf,
+    /// because those count for that inner call.
     costs: Vec<ExactCosts>,
 }
 
@@ -193,7 +196,7 @@ impl<'a> Frames<'a> {
     }
 }
 
-/// A row that is listed if no limit is reached first.
+/// A row of callers or callees that is waiting in the priority queue. It is listed unless the row limit is reached first.
 struct Candidate<'a> {
     name: &'a str,
     parent: Option<usize>,
@@ -202,7 +205,8 @@ struct Candidate<'a> {
 }
 
 impl Ord for Candidate<'_> {
-    /// The greatest candidate is the costliest. Ties go to the earlier parent and then to the first name, whatever the order of the nodes.
+    /// Orders candidates by total cost. On equal cost, the candidate whose parent was listed first wins, and then the alphabetically first
+    /// name. The result therefore does not depend on the order of the tree's nodes.
     fn cmp(&self, other: &Self) -> Ordering {
         let by_cost = self.costs.total.units.cmp(&other.costs.total.units);
         by_cost.then_with(|| (other.parent, other.name).cmp(&(self.parent, self.name)))
@@ -229,15 +233,15 @@ struct Listed<'a> {
     depth: usize,
     costs: ExactCosts,
     children: Vec<usize>,
-    /// The costs of the children that were cut.
+    /// The sum of the costs of this row's children that were left out because of the row limit.
     rest: ExactCosts,
 }
 
 fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> Vec<CallRow> {
     let to_amount = |cost: ExactCost| Cost { sum: cost.sum, value: tree.to_value(cost.units) }.to_amount(total);
     let mut rows = Vec::new();
-    // An entry with `true` is popped after the row's children, and produces the row that sums up the children that were
-    // cut.
+    // Each entry is a row index and a flag. An entry with the flag set is popped after that row's children, and adds one row with the sum
+    // of the omitted children.
     let mut todo = vec![(0, false)];
     while let Some((at, other)) = todo.pop() {
         let row = &listed[at];

@@ -10,8 +10,8 @@ use std::collections::BinaryHeap;
 
 use super::{Call, CallGraph};
 
-/// Limits on the work of unrolling. Only the most expensive cycles and callees are processed, and
-/// only the first functions of a cycle are copied.
+/// Limits on the time spent removing cycles. Only the `CIRCLES_MAX` most expensive cycles are processed. For each cycle, at most
+/// `COPIES_MAX` functions are copied, and each copy takes over calls to at most `CALLEES_MAX` callees.
 const CIRCLES_MAX: usize = 200;
 const CALLEES_MAX: usize = 50;
 const COPIES_MAX: usize = 12;
@@ -27,15 +27,16 @@ impl CallGraph {
         closing.retain(|call| call.caller != call.callee);
         let mut incoming = self.outside.clone();
         self.calls.iter().for_each(|call| incoming[call.callee] += call.weight);
-        // Some profilers count the cost of nested calls again at each level.
+        // Limit each cycle-closing call to what its caller can have spent on callees. Some profilers count the cost of recursive calls
+        // again at each level, which makes it too large.
         closing
             .iter_mut()
             .for_each(|call| call.weight = call.weight.min(incoming[call.caller] - self.own[call.caller] as f64));
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
-        // Process the innermost call first, because it has the fewest callees that can be moved
-        // below it.
+        // Process the innermost cycle-closing call first. Only callees that are ranked after its caller can be moved to the copies, so this
+        // call has the fewest to choose from.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
         let mut originals = Vec::from_iter(0..order.len());
         let mut added = Vec::new();
@@ -57,8 +58,8 @@ impl CallGraph {
         originals
     }
 
-    /// Adds a copy of a function, and moves up to `wanted` of its self cost and of its movable
-    /// calls to the copy. Returns the cost that was moved.
+    /// Adds a copy of the function `original`, and moves up to `wanted` of the original's cost to the copy. That cost is taken
+    /// proportionally from the self cost and from the calls whose callee passes `is_movable`. Returns the cost that was moved.
     fn copy(&mut self, original: usize, wanted: f64, is_movable: impl Fn(usize) -> bool, added: &mut Vec<Call>) -> f64 {
         let range = self.calls_of(original);
         let own = self.own[original].max(0);
@@ -77,8 +78,8 @@ impl CallGraph {
         there * share
     }
 
-    /// Ranks callers before their callees. Functions that lead to a cycle-closing call are ranked
-    /// as early as possible, the most expensive first.
+    /// Returns each function's position in an order in which callers come before their callees. Functions from which one of the
+    /// cycle-closing calls in `closing` can be reached come as early as possible, the most expensive first.
     fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
         let mut leads_back = vec![false; order.len()];
         let mut waiting = vec![0_usize; order.len()];

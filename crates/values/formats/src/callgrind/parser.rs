@@ -16,8 +16,8 @@ type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
 /// Maximum number of events. Valgrind writes 25 with all its options.
 const EVENTS_MAX: usize = 64;
-/// Estimated size of one name, function or call in the resulting profile. It turns the size limit
-/// into a limit on their number.
+/// Estimated size of one name, function or call in the resulting profile, in bytes. Parsing fails once the number of these entries times
+/// this size exceeds the profile size limit.
 const ENTRY_BYTES: usize = 16;
 
 /// The summed costs of a file. Each list of costs has one entry per event; missing trailing entries
@@ -63,10 +63,10 @@ struct Parser<'a> {
     is_defined: Vec<bool>,
     calls: Map<(usize, usize), usize>,
     descriptions: Map<&'a str, &'a str>,
-    /// The position in `costs.events` of each event of the current part.
+    /// For each cost column in the current part of the file, the index of its event (measured quantity) in `costs.events`.
     columns: Vec<usize>,
-    /// The number of position columns before the costs of a line. `line_position` is the column
-    /// that holds the source line.
+    /// How many numbers at the start of a cost line give a position, such as an address or a line number. `line_position` says which of
+    /// them is the source line.
     positions: usize,
     line_position: Option<usize>,
     line: i64,
@@ -148,7 +148,7 @@ impl<'a> Parser<'a> {
                     let events = &mut self.costs.events;
                     let column = events.iter().position(|event| event.name == name).unwrap_or(events.len());
                     if column.max(self.columns.len()) == EVENTS_MAX {
-                        return Err(format!("it has more than {EVENTS_MAX} events"));
+                        return Err(format!("it has more than {EVENTS_MAX} events (measured quantities), which is the limit: record fewer events"));
                     }
                     if column == events.len() {
                         events.push(Event { name: name.to_owned(), ..Event::default() });

@@ -92,7 +92,7 @@ impl Flattener {
             }
             _ => {}
         }
-        // Drop the commas and the closing bracket of a `children` array, which `null` has replaced.
+        // The output has `null` in place of each `children` array, so do not copy that array's commas and closing bracket.
         if !matches!(level, Some(Level::Children(_))) {
             self.text(token);
         }

@@ -1,9 +1,10 @@
 //! Computes the duration of each sample of a `.cpuprofile`, in microseconds.
 //!
-//! A sample accounts for the time since the previous one, and the first for the time since the
-//! start, so the durations add up to the recorded time. A first sample that was taken right at the
-//! start would get no weight this way. In such files, each sample therefore accounts for the time
-//! until the next one, and the last for the time until the end.
+//! Normally, a sample lasts from the previous sample to its own time, and the first sample lasts from the start of the profile. The
+//! durations then add up to the recorded time.
+//!
+//! In some files, the first sample was taken right at the start, and would get no duration. In those files, each sample lasts until the
+//! next sample instead, and the last one until the end of the profile.
 
 use super::{INTERVAL_US, Number};
 
@@ -11,7 +12,7 @@ use super::{INTERVAL_US, Number};
 /// writes some samples late.
 pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     if deltas.len() < samples {
-        return Err(format!("it has {samples} samples and only {} time deltas", deltas.len()));
+        return Err(format!("it has {samples} samples and only {} time deltas, but each sample needs an entry in `timeDeltas`", deltas.len()));
     }
     let mut now = 0.0;
     let moments: Vec<f64> = deltas[..samples]
@@ -29,7 +30,7 @@ pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, 
 /// Computes sample durations from timestamps, whose clock is unrelated to the profile's start time.
 pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
     if moments.len() < samples {
-        return Err(format!("it has {samples} samples and only {} timestamps", moments.len()));
+        return Err(format!("it has {samples} samples and only {} timestamps, but each sample needs an entry in `timestamps`", moments.len()));
     }
     let first = moments.iter().map(|at| at.0).fold(f64::INFINITY, f64::min);
     Ok(lengths(&moments[..samples].iter().map(|at| at.0 - first).collect::<Vec<_>>(), None))

@@ -82,7 +82,7 @@ pub(crate) fn has_samples(text: &str) -> bool {
     memchr::memmem::find(text.as_bytes(), br#""cpuProfile""#).is_some()
 }
 
-/// Decodes one series per profile, named after its thread.
+/// Decodes a Chrome trace into one series for each CPU profile in it. Each series carries the name of the profiled thread.
 pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
@@ -120,9 +120,8 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     Ok(DecodedBody { skipped, ..series.into() })
 }
 
-/// Whether most of a profile overlaps a longer profile of the same thread, and would count its time
-/// twice. This check is needed because older versions of V8 do not record which component started a
-/// profiler.
+/// Whether most of the profile at index `own` overlaps a longer profile of the same thread. Keeping both would count that time twice. Such
+/// duplicates are normally recognised by the component that started the profiler, but older versions of V8 do not record it.
 fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
     let span = |at: usize| [files[at].1.start_time, files[at].1.end_time].map(|time| time.unwrap_or_default().0);
     (0..files.len()).filter(|other| files[*other].0 == files[own].0).any(|other| {
@@ -155,17 +154,18 @@ impl<'a> Trace<'a> {
             self.thread_names.insert(thread, arguments.name);
             return Ok(());
         }
-        // The event `CpuProfile` of old versions holds a whole profile and has no id.
+        // Profiles are keyed by process and event id. In old Chrome versions, a `CpuProfile` event holds a whole profile and has no id, so
+        // use its timestamp instead.
         let key = (thread.0, raw(if name == "CpuProfile" { event.ts } else { event.id }));
         if self.profiles.len() >= PROFILES_MAX && !self.profiles.contains_key(&key) {
-            return Err(format!("it has more than {PROFILES_MAX} profiles"));
+            return Err(format!("it has more than {PROFILES_MAX} profiles, which is the limit for one trace: record a shorter trace"));
         }
         let profile = self.profiles.entry(key).or_insert_with(|| Profile { thread, parts: Vec::new() });
         let time = raw(event.ts).parse().unwrap_or_default();
         let mut data = arguments.data;
         if name == "Profile" {
-            // Take the thread from this event, because `ProfileChunk` events are written by the
-            // profiler's own thread.
+            // This event identifies the profiled thread. The `ProfileChunk` events do not, because the profiler writes them from its own
+            // thread.
             profile.thread = thread;
             data.start_time = data.start_time.or(Some(Number(time)));
         }
@@ -173,8 +173,8 @@ impl<'a> Trace<'a> {
         Ok(())
     }
 
-    /// Keeps only the tracer's profile for each thread. A web page can also profile itself while it
-    /// is traced, which would count the time twice.
+    /// If several profilers sampled one thread, keeps only the profiles of one: preferably the profiler that Chrome's tracing started. A
+    /// web page can also profile itself while it is traced, which would count the time twice.
     fn drop_parallel_profiles(&mut self) {
         let rank = |profile: &Profile<'_>| {
             let source = profile.parts.iter().map(|(_, data)| &*data.source.0).find(|source| !source.is_empty());

@@ -102,7 +102,7 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
 fn is_log(text: &str) -> bool {
     let has_date = |line: &str| {
         let date = line.trim_start_matches('[').as_bytes();
-        // The root frame of a stack can be a timestamp too.
+        // A line with a `;` is a stack and not a log line, even if its root frame is a timestamp.
         !line.contains(';')
             && date.len() > 10
             && date[..10]

@@ -34,7 +34,8 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
         return None;
     }
     let mut keys = Keys::default();
-    // The visitor aborts with an error once the format is known. In a damaged file, the keys read so far still count.
+    // Ignore the error. The visitor returns one on purpose, to stop as soon as the format is known. If the JSON is damaged, the keys that
+    // were read before the damage are still used.
     let _ = serde_json::Deserializer::from_str(start).deserialize_map(&mut keys);
     Some(keys.format().and_then(|format| check_content(format, text)))
 }
@@ -133,7 +134,7 @@ impl<'de> Visitor<'de> for &mut Keys {
         while let Some(key) = map.next_key::<std::borrow::Cow<'_, str>>()? {
             self.0.extend(KNOWN.iter().find(|known| **known == key));
             if key == "$schema" {
-                // Other formats have a schema too, so the key counts only if it names speedscope.
+                // Other formats also have a schema key, so it identifies speedscope only if its value names speedscope.
                 let schema: serde_json::Value = map.next_value()?;
                 if !schema.as_str().is_some_and(|schema| schema.contains("speedscope")) {
                     self.0.retain(|known| *known != "$schema");

@@ -82,7 +82,7 @@ pub(super) struct Library<'a> {
     pub(super) code_id: Text<'a>,
 }
 
-/// A thread, or the tables that all threads share.
+/// The tables of one thread. The file's `shared` object, which has the tables that all threads use, is parsed into this type too.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Thread<'a> {
@@ -139,8 +139,8 @@ pub(super) struct FrameTable {
     pub(super) line: Column,
     pub(super) lib: Column,
     pub(super) native_symbol: Column,
-    /// Per-row flags of newer files. If this column is present, the optional columns no longer mark
-    /// missing values, so `native_symbol` is ignored.
+    /// Flags for each row, which only newer files have. In those files, optional columns such as `native_symbol` no longer use a special
+    /// value for "missing". So `native_symbol` is ignored if this column is present.
     pub(super) flags: Column,
 }
 
@@ -189,8 +189,8 @@ impl Samples<'_> {
         let times = Vec::from_iter(self.times());
         let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // Depending on the profiler, a sample's weight covers the time before or after its
-        // timestamp.
+        // Depending on the profiler, a sample's weight covers the time before or after its timestamp. So the time from the first to the
+        // last sample includes the weight of only one of these two. Use the smaller weight.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
         let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
         // The mean gap is too long if the profiler omitted idle time, so use the median in that

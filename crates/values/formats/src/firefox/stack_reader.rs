@@ -14,8 +14,8 @@ pub(super) struct StackReader<'a> {
     tables: &'a Thread<'a>,
     texts: &'a [Text<'a>],
     libraries: &'a [Library<'a>],
-    /// Caches the stack node for each row of the stack table. `frames` does the same for the frame
-    /// table.
+    /// Maps each row of the file's stack table to the call tree node that was created for it. `frames` is the same kind of cache for the
+    /// file's frame table.
     nodes: HashMap<usize, u32>,
     frames: HashMap<usize, u32>,
 }
@@ -91,8 +91,8 @@ impl<'a> StackReader<'a> {
                 name = symbol;
             } else if let Some((at, library)) = library.and_then(|at| Some((at, self.libraries.get(at)?))) {
                 let path = if library.path.0.is_empty() { &library.name.0 } else { &library.path.0 };
-                // Give library paths and build ids cache keys beyond the file's string table, so
-                // that they do not collide with its indexes.
+                // Interned strings are cached by their index in the file's string table. Library paths and build ids are not in that table,
+                // so give them indexes beyond its end.
                 let path = stacks.frames.intern_indexed_string(self.texts.len() + 2 * at, path)?;
                 let build_id =
                     stacks.frames.intern_indexed_string(self.texts.len() + 2 * at + 1, &library.code_id.0)?;

@@ -40,9 +40,8 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Counts the words of the log prefix before the function name in a frame line. The goroutine's
-/// header line cannot be used for this, because it has a different prefix if the whole dump was
-/// logged as one message.
+/// Returns how many words of log prefix, such as a timestamp, come before the function name in a frame line. The prefix cannot be measured
+/// on the goroutine's header line. If the whole dump was logged as one message, that line has a different prefix.
 fn measure_prefix(line: &str) -> usize {
     function(line.trim_end()).map_or(0, |start| start.split_whitespace().count().saturating_sub(1))
 }

@@ -54,7 +54,8 @@ impl<'a> RawChunk<'a> {
         rest.iter().zip(MAGIC).all(|(byte, magic)| byte == magic)
     }
 
-    /// Whether the file was copied while this chunk was being written. The chunk then covers only what had been completed shortly before.
+    /// Whether the file was copied while the JVM was still writing this chunk. The chunk's header then covers only the events that had been
+    /// flushed before the copy.
     pub(crate) fn is_open(&self) -> bool {
         const STATE: usize = 64;
         self.header[STATE] != 0

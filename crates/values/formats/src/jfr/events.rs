@@ -16,8 +16,8 @@ const SAMPLE: [&str; 7] = ["stackTrace", "contextId", "spanId", "spanName", "sta
 
 /// How to read the events of one class.
 enum Event<'a> {
-    /// A `jdk.ActiveSetting` event. The first plan reads its name and value, and the second reads
-    /// the id of the event type that it applies to.
+    /// A `jdk.ActiveSetting` event. The first [`ReadPlan`] reads the setting's name and value. The second reads the id of the event type
+    /// that the setting applies to.
     Setting(ReadPlan<'a>, ReadPlan<'a>),
     /// A sample of a thread with its state. One wall-clock event may represent several samples.
     Sample(ReadPlan<'a>, IsWall),

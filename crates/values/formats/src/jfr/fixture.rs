@@ -7,7 +7,7 @@ use flamelake_testkit::wire;
 
 use crate::PushSeries;
 
-/// A labels snapshot in which context 7 has the label `thread=main`.
+/// An encoded form part `labels`, as the Java SDK sends it. It gives the label `thread=main` to the events with the context id 7.
 pub(crate) const LABELS: &[u8] = &[
     0x0a, 10, 8, 7, 0x12, 6, 0x0a, 4, 8, 1, 16, 2, 0x12, 10, 8, 1, 0x12, 6, b't', b'h', b'r', b'e', b'a', b'd', 0x12,
     8, 8, 2, 0x12, 4, b'm', b'a', b'i', b'n',
@@ -221,7 +221,7 @@ impl Chunk {
         }
     }
 
-    /// Encodes the constant pools. A class has the same id as the symbol of its name.
+    /// Encodes the constant pools. For simplicity, each Java class uses the symbol id of its name as its class id.
     fn constants(&mut self) -> Vec<u8> {
         let mut methods = Vec::new();
         let mut traces = Vec::new();

@@ -43,8 +43,8 @@ pub(crate) fn write_allocated(class: &str, out: &mut String) {
     out.extend([ALLOCATED_CLASS_PREFIX, &stable.replace('/', "."), &"[]".repeat(dimensions)]);
 }
 
-/// The stable name of a native library that is extracted to `/tmp` under a random name at each start. A name without that path is left
-/// unchanged, as in Grafana Pyroscope.
+/// Returns a fixed name for some known native libraries that are extracted to `/tmp` under a random name at each start. Returns `None` for
+/// other libraries and for paths outside `/tmp`, whose names stay unchanged as in Grafana Pyroscope.
 fn library(name: &str) -> Option<&'static str> {
     let name = name.strip_prefix('.').unwrap_or(name).strip_prefix("/tmp/")?;
     let name = name.strip_suffix(" (deleted)").unwrap_or(name);

@@ -10,8 +10,8 @@ use crate::FormatError;
 /// limit is expected to be higher.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// The attributes that distinguish samples with the same stack trace: the ids that their labels
-/// come from, and the allocated class.
+/// The attributes that distinguish samples with the same stack trace. They are the ids from which a sample's labels are derived, such as
+/// span and thread, and the class of an allocated object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Context {
     pub(crate) id: i64,
@@ -36,7 +36,7 @@ pub(crate) struct LabelsSnapshot {
 impl LabelsSnapshot {
     pub(crate) fn parse(message: &[u8]) -> Result<Self, FormatError> {
         Self::read(message).map_err(|what| {
-            FormatError::malformed(format!("the form part `labels` is not a valid labels snapshot: {what}"))
+            FormatError::malformed(format!("the form part `labels` is not a valid labels snapshot (the protobuf message with the JFR labels): {what}"))
         })
     }
 

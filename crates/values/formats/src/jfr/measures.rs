@@ -8,7 +8,7 @@ use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::Reader;
 use crate::jfr::tally::EventCategory;
 
-/// Whether the event carries a label context and a span.
+/// Whether events of a class have fields for a context id, which refers to a set of labels, and for a tracing span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HasContext {
     Yes,
@@ -17,7 +17,7 @@ enum HasContext {
     No,
 }
 
-/// The source of one of a sample's two values.
+/// Says how a sample value is computed from the fields of an event. A sample has up to two values, such as a count and a size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Column {
     Nothing,
@@ -27,7 +27,7 @@ enum Column {
     Weight(&'static str),
     /// The field's value, unchanged.
     Plain(&'static str),
-    /// An amount per occurrence, which is multiplied by the weight.
+    /// The field holds an amount for one occurrence. It is multiplied by the number of occurrences that the event represents.
     Each(&'static str),
     /// A duration.
     Time(&'static str),
@@ -144,7 +144,8 @@ pub(crate) struct CostReader<'a> {
     plan: ReadPlan<'a>,
     numbers: [Number; 2],
     is_each: bool,
-    /// The rounding error carried over from earlier weights, so that the total does not drift with the number of events.
+    /// The rounding error that is carried over to the next event. An event can represent a fractional number of occurrences, and carrying
+    /// the error keeps the rounded total accurate.
     rest: f64,
 }
 
@@ -199,7 +200,8 @@ impl<'a> CostReader<'a> {
             let weight = count.to_integer(first, ticks_per_s);
             return Ok((trace, context, [weight, amount.saturating_mul(weight.max(0))]));
         }
-        // Datadog's weight is infinite for objects that are tiny compared with the sampling interval.
+        // The weight is the number of occurrences that the event represents. Use 1 if it is invalid: Datadog writes infinity for objects
+        // that are tiny compared with the sampling interval.
         let weight = Some(count.to_float(first)).filter(|weight| weight.is_finite() && *weight >= 0.0).unwrap_or(1.0);
         let exact = weight + self.rest;
         let whole = exact.round();

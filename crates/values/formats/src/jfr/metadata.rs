@@ -78,7 +78,8 @@ struct UnresolvedField {
     class: i64,
     is_pooled: bool,
     is_array: bool,
-    /// An annotation's class and the time unit in its value. The class matters because timestamp annotations have units too.
+    /// The class id of the field's annotation, and the time unit that the annotation states. The class id is needed to tell a duration from
+    /// a timestamp, because both kinds of annotation have a unit.
     unit: Option<(i64, TimeUnit)>,
 }
 

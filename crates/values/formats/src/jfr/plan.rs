@@ -1,4 +1,5 @@
-//! Reads selected fields of a class into slots, and skips the others.
+//! Reads selected fields from an instance of a JFR class, and skips the other fields. Each selected field has a *slot*, which is its index
+//! in the result array.
 
 use std::borrow::Cow;
 
@@ -16,7 +17,8 @@ pub(crate) struct ReadPlan<'a> {
     /// All fields of the class in order. Wanted fields have a slot, which is their index in the
     /// result.
     steps: Vec<(&'a Field, Option<usize>)>,
-    /// A fast path, set if every field is a single integer. That is true of stack frames, which make up most of a recording.
+    /// The fields for a faster way of reading, which is possible if every field of the class is a single integer. That is true of stack
+    /// frames, which make up most of a recording.
     numbers: Option<Vec<Number>>,
 }
 
@@ -43,12 +45,13 @@ impl<'a> ReadPlan<'a> {
         Self { classes, steps, numbers }
     }
 
-    /// The field that fills a slot, if the class has it.
+    /// Returns the field at index `slot` in the list of wanted fields, or `None` if the class lacks it.
     pub(crate) fn field(&self, slot: usize) -> Option<&'a Field> {
         self.steps.iter().find(|(_, own)| *own == Some(slot)).map(|(field, _)| *field)
     }
 
-    /// Reads an instance and returns its numbers by slot. A missing field is 0, and a float is returned as its bits.
+    /// Reads an instance and returns its wanted numeric fields, in the order in which the plan lists them. A missing field is 0, and a
+    /// float is returned as its bits.
     pub(crate) fn numbers<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], FormatError> {
         let mut numbers = [0; N];
         if let Some(plain) = &self.numbers {
@@ -86,7 +89,7 @@ impl<'a> ReadPlan<'a> {
         Ok(numbers)
     }
 
-    /// Reads an instance and returns its strings by slot. A missing field is empty.
+    /// Reads an instance and returns its wanted string fields, in the order in which the plan lists them. A missing field is empty.
     pub(crate) fn texts<'r, const N: usize>(&self, reader: &mut Reader<'r>) -> Result<[Text<'r>; N], FormatError> {
         let mut texts = [const { Text::Inline(Cow::Borrowed("")) }; N];
         self.each(reader, |slot, field, reader| {

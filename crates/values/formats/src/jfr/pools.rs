@@ -123,7 +123,8 @@ impl<'a> Pools<'a> {
         (1..=CLASS_NAME_BYTES_MAX).contains(&name.len()).then_some(name)
     }
 
-    /// Whether the chunk uses the unknown thread state, which identifies CPU samples.
+    /// Whether the chunk's thread states include [`ThreadState::Unknown`]. async-profiler 3 and later give that state to CPU samples, which
+    /// distinguishes them from wall-clock samples.
     pub(crate) fn has_unknown_state(&self) -> bool {
         self.thread_states.values().any(|state| *state == ThreadState::Unknown)
     }

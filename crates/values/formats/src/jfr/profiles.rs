@@ -19,8 +19,8 @@ use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
-/// Maximum number of empty profiles per recording. A tiny chunk can produce one for each kind of
-/// profile.
+/// Maximum number of empty profiles that are created per recording. Even a tiny chunk can produce one for each kind of profile, so a small
+/// file could otherwise produce very many.
 const IDLE_MAX: usize = 4096;
 
 /// The profiles under construction, and the pending samples of the current chunk.
@@ -30,7 +30,7 @@ pub(crate) struct Profiles<'a> {
     labels: &'a LabelsSnapshot,
     limits: DecodeLimits,
     pub(crate) settings: Settings,
-    /// Sums for the current chunk, by tally, stack trace and context.
+    /// The summed values of the current chunk's events, keyed by event category, stack trace id and sample attributes.
     chunk: HashMap<(EventCategory, i64, Context), [i64; 2], foldhash::fast::RandomState>,
     present: PresentCategories,
     writers: BTreeMap<Kind, Writer>,
@@ -118,7 +118,8 @@ impl<'a> Profiles<'a> {
             }
             is_same
         });
-        // Caches for the current kind. Names are long, so formatting and comparing one for every frame would be slow.
+        // Cache the interned name of each method and the location id of each frame, because formatting a long name for every frame would be
+        // slow. Each kind of profile has its own ids, so the caches are cleared when the kind changes.
         let mut names: Map<u32> = Map::default();
         let mut known: HashMap<Frame, u64, foldhash::fast::RandomState> = HashMap::default();
         let room = pools.methods.len().min(NAMES_RESERVED_MAX);
@@ -199,7 +200,8 @@ impl<'a> Profiles<'a> {
         Ok(())
     }
 
-    /// Finishes the profiles of the chunks so far, with this start and duration. Later chunks start new ones.
+    /// Returns the profiles that were built from the chunks since the last call, with the given start time and duration. Later chunks go
+    /// into new profiles.
     pub(crate) fn take_series(&mut self, time_nanos: i64, duration_nanos: i64) -> Result<Vec<PushSeries>, FormatError> {
         let source = self.source;
         let writers = std::mem::take(&mut self.writers);

@@ -8,7 +8,8 @@ use crate::FormatError;
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
-    /// Remaining number of values that may be read. Without it, values that occupy no bytes could be read forever.
+    /// How many more values may be read. Some values occupy no bytes, so without this limit a damaged file could keep the parser busy
+    /// forever.
     work: usize,
     /// Number of values in the current constant or event. It is bounded because a stack trace is held in memory as a whole.
     values: usize,

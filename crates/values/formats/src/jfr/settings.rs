@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::jfr::kind::Kind;
 
-/// The default intervals of async-profiler and its forks.
+/// The default sampling intervals of async-profiler and its forks, for CPU time and for wall-clock time.
 const CPU_INTERVAL_NS: i64 = 10_000_000;
 const WALL_INTERVAL_NS: i64 = 50_000_000;
 
@@ -16,7 +16,8 @@ const WALL_INTERVAL_NS: i64 = 50_000_000;
 pub(crate) struct Settings {
     /// The event that async-profiler samples, such as `cpu`.
     event: String,
-    /// Interval between samples of `event` or CPU time, in nanoseconds or counter events. 0 = the profiler's default.
+    /// The sampling interval of `event`, or of CPU time if no event is named. It is in nanoseconds for a clock, and a number of events for
+    /// a counter. 0 = the profiler's default.
     interval: Option<i64>,
     /// Interval of the wall-clock samples that are taken in addition to `event`, in nanoseconds. 0 = the profiler's default.
     wall: Option<i64>,
@@ -58,12 +59,12 @@ impl Settings {
         &self.event
     }
 
-    /// Whether wall-clock time is the main event.
+    /// Whether the profiler's setting `event` is `wall`, so that it samples wall-clock time instead of CPU time.
     pub(crate) fn is_wall(&self) -> bool {
         self.event == "wall"
     }
 
-    /// Whether wall-clock samples are taken in addition to the main event.
+    /// Whether wall-clock samples are taken in addition to the samples of the setting `event`, such as CPU time.
     pub(crate) fn has_wall(&self) -> bool {
         self.wall.is_some()
     }
@@ -102,8 +103,8 @@ impl Settings {
     }
 }
 
-/// The kind of profile that an event type records continuously. Live objects are excluded, because
-/// they are reported only occasionally.
+/// Returns the kind of profile that a JFR event type produces, if the profiler records such events continuously. Returns `None` for live
+/// objects, which are reported only occasionally, so that their absence does not mean zero.
 fn kind_of(class: &str) -> Option<Kind> {
     Some(match class {
         "jdk.ExecutionSample" => Kind::Cpu,

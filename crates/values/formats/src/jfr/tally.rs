@@ -26,8 +26,8 @@ pub(crate) enum EventCategory {
     Plain(Kind),
 }
 
-/// Records which of the overlapping event categories occur in a chunk, so that no measurement is
-/// counted twice.
+/// Records which categories of event occur in a chunk. Some categories measure the same thing, such as CPU time, and only one of those may
+/// be counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PresentCategories {
     cpu_time: bool,
@@ -48,18 +48,22 @@ impl PresentCategories {
     }
 }
 
-/// The kind of profile that an event category contributes to, and the factor for its first value.
+/// A kind of profile to which a category of event contributes, and the factor by which the event's first value is multiplied. For a CPU
+/// sample, the factor is the sampling interval in nanoseconds.
 pub(crate) type KindWeight = (Kind, i64);
 
-/// The weight of each event category in one chunk, derived from the sampling settings.
+/// The factors that convert the event counts of one chunk to profile values, such as nanoseconds per sample. They are derived from the
+/// chunk's sampling settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Weights {
-    /// Kind and weight of a sample of the main event, which is CPU time or a counter.
+    /// The kind of profile and the factor for a sample of the profiler's setting `event`, which is CPU time or a counter such as cache
+    /// misses.
     main: KindWeight,
     cpu_ns: i64,
     wall_ns: i64,
     is_wall: bool,
-    /// If true, samples of running threads are wall-clock samples, because the CPU samples have an unknown thread state.
+    /// If true, samples with the thread state "running" count as wall-clock time instead of CPU time. That applies if wall-clock sampling
+    /// is on and the profiler marks its CPU samples with an unknown thread state.
     runs_on_wall: bool,
     present: PresentCategories,
 }
@@ -86,7 +90,8 @@ impl Weights {
         let PresentCategories { cpu_time, datadog_cpu, datadog_alloc, exception } = self.present;
         let cpu = (Kind::Cpu, self.cpu_ns);
         let wall = (Kind::Wall, self.wall_ns);
-        // If several sources measure CPU time, count only the best one.
+        // If several event types measure CPU time, count only one of them. Events with their own CPU time are preferred, then Datadog's CPU
+        // samples, and then ordinary execution samples.
         let main = Some(self.main).filter(|(kind, _)| *kind != Kind::Cpu || !(cpu_time || datadog_cpu));
         let shares = match tally {
             // If only the wall clock was sampled, the samples of running threads are the best available estimate of CPU time.

@@ -1,4 +1,5 @@
-//! Assembles a request in the newest layout. Its profiles arrive undecoded, because their encoding depends on the layout.
+//! Assembles a request in the newest version of the OTLP schema. The profiles are passed in as raw bytes, because their encoding depends on
+//! the schema version of the sender.
 
 use bytes::Bytes;
 

@@ -1,8 +1,8 @@
-//! Converts attributes to labels. Keys and strings may be references into the string table, so a few bytes can expand into many. Every
-//! value is therefore measured before it is formatted.
+//! Converts OTLP attributes to labels. Keys and strings may be references into the string table, so a few bytes of input can expand into a
+//! long label. The size of each value is therefore estimated before it is formatted.
 //!
 //! Numbers and booleans are formatted as in JSON, and bytes as base64. A list with one element becomes that element. Longer lists and maps
-//! become JSON, unless they are too long to be useful as labels, as command lines and environments often are.
+//! become JSON. They are dropped if they are too long to be useful as labels, as command lines and environments often are.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -17,7 +17,8 @@ use super::wire::{AnyValue, Dictionary, KeyValue};
 const COMPOSED_BYTES_MAX: usize = 1024;
 /// Estimated JSON punctuation per element, in bytes.
 const ELEMENT_BYTES: usize = 4;
-/// Maximum total size of the attribute values that must be formatted: numbers, lists and bytes.
+/// Maximum total size of a request's attribute values that must be converted to text, such as numbers, lists and byte strings. A request
+/// above it is refused.
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
 
 /// The name and value of a label.

@@ -9,12 +9,13 @@ use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 pub(super) const LOCATIONS_MAX: usize = 16 << 20;
 /// Estimated memory of one location, line or attribute in a converted profile.
 const LOCATION_BYTES: usize = 8;
-/// When the expanded size is estimated, this many bytes of an attribute count as one location.
+/// Converting a request copies each sample's stack and attributes, and the size of those copies is counted in locations. This many bytes of
+/// an attribute count as one location.
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
 /// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
 pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
-    let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
+    let Some(tables) = &export.dictionary else { return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned()) };
     check_tables(tables)?;
     for resource in &export.resource_profiles {
         attributes::check(tables, resource.resource.iter().flat_map(|resource| &resource.attributes))?;
@@ -76,7 +77,8 @@ fn check_tables(tables: &Dictionary) -> Result<(), String> {
     })
 }
 
-/// The expanded size of each stack and attribute, counted in locations. It is computed once, because many samples may reference each.
+/// How much each stack and each attribute adds to the size of a converted sample, counted in locations. It is computed once, because many
+/// samples may refer to the same entry.
 struct Weights {
     stacks: Vec<usize>,
     attributes: Vec<usize>,
