@@ -21,8 +21,8 @@ const OVERLAP_FACTOR: f64 = 1.2;
 /// as consecutive instead of overlapping.
 const EARLY_PART: f64 = 0.9;
 /// Decides whether a process was already running when the profiled time began. It was if its first push follows within this fraction of its
-/// push interval. The same rule applies at the end of the profiled time. The value is below 1, because a process that replaces another
-/// starts a whole interval later.
+/// push interval. The same rule applies at the end of the profiled time. A whole interval would be too much, because a process that
+/// replaces another starts one interval later.
 const EDGE_PART: f64 = 0.98;
 /// A process with only one profile can still count as running throughout, if the profiled time is at most this many push intervals long.
 /// Its next profile may not have arrived yet. In a longer time, the profile counts as a one-off upload.
