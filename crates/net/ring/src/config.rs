@@ -16,18 +16,19 @@ flamelake_config::section! {
         "ring.instance-port" => pub instance_port: u16 = 0,
         /// Zone of this process. Members of one zone can fail together. Empty: no zone.
         "ring.instance-zone" => pub instance_zone: String = String::new(),
-        /// Number of tokens of a new member, from 1 to 4096. More tokens divide the work more evenly.
+        /// Number of tokens (positions on the hash ring) of a new member, from 1 to 4096. More tokens divide tenants, services and blocks
+        /// more evenly among the members.
         "ring.tokens" => pub tokens: u64 = 128,
         /// Lifetime of a member's lease in etcd, which the member renews three times in this period. When the lease expires, the member
         /// gets no new pushes, blocks or tenants to work on. Minimum: 2s.
         "ring.lease-ttl" => pub lease_ttl: Duration = Duration::from_secs(5),
-        /// How long a member may be without a lease before it counts as lost. Another ingester then recovers its log if that is in the
-        /// bucket. A member without a log is removed. A short time can cause some unnecessary work, but no data loss.
+        /// How long a member may be without a lease before it counts as lost. Another ingester then recovers the member's write-ahead log,
+        /// if that log is in the bucket. A member without a log is removed. A short time can cause some unnecessary work, but no data loss.
         "ring.forget-after" => pub forget_after: Duration = Duration::from_secs(5),
         /// How long to keep using the previous member list when most members disappear from etcd at once.
         "ring.drop-grace" => pub drop_grace: Duration = Duration::from_secs(120),
-        /// If true, an ingester whose log is in the bucket writes everything into blocks at SIGTERM and leaves the ring, so that queries
-        /// continue without it. If false, it stays a member, and queries may have to wait until it is back or recovered.
+        /// If true, an ingester whose write-ahead log is in the bucket writes all its rows into blocks at SIGTERM and leaves the ring, so
+        /// that queries continue without it. If false, it stays a member, and queries may have to wait until it is back or recovered.
         "ring.unregister-on-shutdown" => pub unregister_on_shutdown: bool = true,
         nested {
             /// The connection to etcd, which stores the member list.

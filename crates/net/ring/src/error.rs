@@ -4,7 +4,7 @@ use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::member::MemberId;
 
-/// An error from the store that holds the members.
+/// An error from the store that lists the processes of the cluster: etcd, or its in-memory replacement.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The store is unreachable, timed out or closed the stream. The call can be retried.
@@ -15,14 +15,14 @@ pub enum StoreError {
         /// The cause.
         message: String,
     },
-    /// The store has compacted the changes after this revision. List the keys again.
+    /// A watch cannot start, because the store has discarded (compacted) the history of changes after this revision. List the keys again.
     #[error("cannot watch the member list from revision {after}: etcd has compacted that revision")]
     Compacted {
         /// The revision after which the watch was to start.
         after: i64,
     },
     /// The store rejected the user, password or certificate, or the user lacks permissions on the prefix.
-    #[error("{action}: not allowed: {message}")]
+    #[error("{action}: not allowed: {message}; check the etcd credentials (ring.etcd.*) and their permissions")]
     Denied {
         /// The operation that failed.
         action: &'static str,
@@ -41,7 +41,7 @@ pub enum RingError {
     #[error("ring: {0}")]
     Store(#[from] StoreError),
     /// Another process registered under the same id; this one must stop writing.
-    #[error("ring: another process registered as {id}: give each its own ring.instance-id")]
+    #[error("ring: another process registered as {id}: give each process its own ring.instance-id")]
     Superseded {
         /// The id that both processes use.
         id: MemberId,

@@ -23,14 +23,14 @@ use endpoints::Endpoints;
 use keys::Keys;
 pub use names::EtcdNames;
 
-/// Maximum size of a response. It must fit a listing of thousands of members with a thousand tokens each.
+/// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// A [`MemberStore`] in etcd. Connects on the first call, and reconnects after a failed call.
 pub struct EtcdStore {
     endpoints: Endpoints,
     keys: Keys,
-    /// The TTL of the most recently granted lease; 0 before the first one.
+    /// The time to live, in seconds, of the lease that etcd granted most recently; 0 before the first lease.
     granted_seconds: AtomicU64,
 }
 
@@ -51,8 +51,8 @@ impl EtcdStore {
     }
 }
 
-/// Transient errors that etcd reports with the status codes of a permanent refusal. They come from a learner that is still catching up, or
-/// from a login that predates a change of users or a restart. Another endpoint or a new login succeeds.
+/// Temporary errors for which etcd uses the status codes of a permanent refusal. One cause is a new etcd node (a learner) that is still
+/// catching up. Another is a login from before a change of users or a restart. A retry on another endpoint or with a new login succeeds.
 const TRANSIENT_ERRORS: [&str; 3] =
     ["rpc not supported for learner", "revision of auth store is old", "invalid auth token"];
 

@@ -6,7 +6,7 @@ use crate::key::RingKey;
 use crate::member::{FORMAT, Member, MemberId, Role, State};
 use crate::token_ring::TokenRing;
 
-/// An active member without tokens.
+/// Creates a cluster member in the active state, without positions on the hash ring.
 pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
     Member {
         format: FORMAT,
@@ -42,7 +42,7 @@ pub(crate) fn cluster(size: usize, zones: &[&str]) -> Vec<Member> {
     members
 }
 
-/// The id of the owner of each key.
+/// Returns, for each position in `keys`, the id of the member that owns this position on the hash ring.
 pub(crate) fn owners_of(members: &[Member], keys: &[u32]) -> Vec<String> {
     let mut sorted: Vec<&Member> = members.iter().collect();
     sorted.sort_by(|a, b| a.id.cmp(&b.id));

@@ -1,15 +1,17 @@
-//! Hashes services, blocks, tenants and members to positions on the token ring.
+//! Hashes services, blocks, tenants and cluster members to positions on the consistent-hash ring.
 
 use flamelake_model::TenantId;
 use ulid::Ulid;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// One of the 2³² positions on the token ring. The hash functions are part of the format, because all members must agree on them.
+/// One of the 2³² positions on the consistent-hash ring. The hash functions are fixed across releases, because all processes of a cluster
+/// must compute the same positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingKey(pub u32);
 
 impl RingKey {
-    /// The key that assigns a tenant's service to an ingester, so that one ingester holds all its symbols.
+    /// The ring position that assigns a tenant's service to an ingester. One ingester then holds all the functions and stacks of that
+    /// service.
     pub fn for_service(tenant: &TenantId, service: &str) -> Self {
         Self::of(&[b"service", tenant.as_str().as_bytes(), service.as_bytes()])
     }
@@ -24,22 +26,25 @@ impl RingKey {
         Self::of(&[b"tenant", tenant.as_str().as_bytes()])
     }
 
-    /// The key of a tenant's first ingester. It differs from [`for_tenant`](Self::for_tenant), because one process can have both roles.
+    /// The ring position from which the ingesters of a tenant are chosen. It differs from [`for_tenant`](Self::for_tenant), which chooses
+    /// the compactor, because one process can be both an ingester and a compactor.
     pub fn for_first_ingester(tenant: &TenantId) -> Self {
         Self::of(&[b"home", tenant.as_str().as_bytes()])
     }
 
-    /// An ingester's score for a service in rendezvous hashing among the ingesters of its tenant.
+    /// A hash of a service and an ingester's id. Sorting a tenant's ingesters by this hash chooses the ingester for the service (rendezvous
+    /// hashing).
     pub fn for_service_and_member(service: &str, id: &str) -> Self {
         Self::of(&[b"service and member", service.as_bytes(), id.as_bytes()])
     }
 
-    /// A member's score for a tenant in rendezvous hashing, which is used for roles without tokens.
+    /// A hash of a tenant and a cluster member's id. Comparing these hashes chooses the member for the tenant (rendezvous hashing). It is
+    /// used for roles that have no positions on the hash ring.
     pub fn for_tenant_and_member(tenant: &TenantId, id: &str) -> Self {
         Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), id.as_bytes()])
     }
 
-    /// The key that selects the ingester that recovers a lost member's log.
+    /// The ring position that decides which ingester recovers the write-ahead log of the dead process `id`.
     pub fn for_member(id: &str) -> Self {
         Self::of(&[b"member", id.as_bytes()])
     }

@@ -7,9 +7,9 @@ use ulid::Ulid;
 
 use crate::spread::Spread;
 
-/// The version of the stored format.
+/// The version of the format in which this release stores member records.
 pub const FORMAT: u32 = 1;
-/// Maximum number of tokens per member.
+/// Maximum number of tokens (positions on the hash ring) per member.
 pub const TOKENS_MAX: usize = 4096;
 const ID_BYTES_MAX: usize = 128;
 
@@ -50,7 +50,7 @@ impl fmt::Display for MemberId {
     }
 }
 
-/// A function that a process performs in the cluster.
+/// A job that a process performs in the cluster, such as ingesting or querying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -64,13 +64,13 @@ pub enum Role {
     Querier,
     /// Merges blocks.
     Compactor,
-    /// A role from a newer version.
+    /// A role from a newer release of Flamelake.
     #[serde(other)]
     Unknown,
 }
 
 impl Role {
-    /// All roles that this version knows.
+    /// All roles that this release of Flamelake knows.
     pub const ALL: [Self; 5] = [Self::Distributor, Self::Ingester, Self::StoreGateway, Self::Querier, Self::Compactor];
 
     /// The name used in stored records, reports and messages.
@@ -85,7 +85,7 @@ impl Role {
         }
     }
 
-    /// Whether work is assigned to members of this role by their tokens.
+    /// Whether processes with this role get their services, blocks or tenants by their tokens (positions on the hash ring).
     pub fn has_tokens(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
@@ -101,7 +101,7 @@ pub enum State {
     Active,
     /// Accepts no new work, but still answers queries.
     Leaving,
-    /// A state from a newer version.
+    /// A state from a newer release of Flamelake.
     #[serde(other)]
     Unknown,
 }
@@ -125,12 +125,12 @@ pub struct Announcement {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
-    /// The tenants and services that need more than one ingester.
+    /// The tenants and services whose pushes this process has found too heavy for a single ingester.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spreads: Vec<Spread>,
 }
 
-/// A member's registration. Its liveness is stored under a separate key ([`Alive`]).
+/// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`Alive`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The [`FORMAT`] in which the record was written.
@@ -151,19 +151,19 @@ pub struct Member {
     /// The location of the member's write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
-    /// If true, the member writes an open mark to a tenant's catalog while it holds rows of that tenant, so queries for other tenants can
-    /// skip it. If false, every query must reach the member.
+    /// If true, this ingester adds an entry (a mark) to a tenant's catalog while it holds rows of that tenant. Queries for tenants without
+    /// such an entry can skip it. If false, every query must be sent to this ingester.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_marks: bool,
     /// The highest format version of catalogs and blocks that the member can read and that its settings allow. `None` in releases that
     /// support only format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
-    /// The highest format version that the member's release can read, regardless of its settings. Read it through
+    /// The highest format version of catalogs and blocks that the member's release can read, regardless of its settings. Read it through
     /// [`Member::readable_format`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
-    /// The state that the member has published since it started.
+    /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
     pub announcement: Announcement,
     /// The time of the first registration, in Unix milliseconds.
@@ -171,7 +171,7 @@ pub struct Member {
     /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_since_ms: Option<i64>,
-    /// The member's positions on the token ring, in ascending order.
+    /// The member's positions on the consistent-hash ring, in ascending order.
     pub tokens: Vec<u32>,
 }
 
@@ -187,7 +187,7 @@ impl Member {
         self.reads_format.unwrap_or(if self.storage_format.is_some() { 2 } else { 1 })
     }
 
-    /// Whether a peer can recover the member's log. It cannot if the log is on the member's own disk.
+    /// Whether another ingester can recover this member's write-ahead log. It cannot if the log is on the member's own disk.
     pub fn log_is_shared(&self) -> bool {
         self.log_url.as_deref().is_some_and(|url| !url.starts_with("file:"))
     }
@@ -224,10 +224,10 @@ impl Member {
     }
 }
 
-/// A member's liveness record. It is attached to a lease and disappears when the lease expires.
+/// The record that shows that a member's process is running. It is attached to an etcd lease, and disappears when the lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alive {
-    /// The incarnation of the member that is alive.
+    /// Identifies the run of the member's process that wrote this record. Each start generates a new value.
     pub incarnation: Ulid,
     /// When this run of the member's process started, in Unix milliseconds.
     pub started_at_ms: i64,

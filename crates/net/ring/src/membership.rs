@@ -27,7 +27,8 @@ const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 pub struct Instance {
     /// The member's name, which is unique in the cluster and stays the same after a restart.
     pub id: MemberId,
-    /// Identifies this run of the process. The epoch of its write-ahead log is a suitable value.
+    /// Identifies this run of the process, and must differ at each start. The id of the write-ahead log that this run opens is a suitable
+    /// value.
     pub incarnation: Ulid,
     /// The roles that this process runs.
     pub roles: Vec<Role>,
@@ -37,16 +38,18 @@ pub struct Instance {
     pub zone: String,
     /// The location of the write-ahead log, if this process has one.
     pub log_url: Option<String>,
-    /// Whether this process's ingester writes an open mark to a tenant's catalog while it holds rows of that tenant.
+    /// Whether this process's ingester adds an entry (a mark) to a tenant's catalog while it holds rows of that tenant. The entry directs
+    /// the tenant's queries to it.
     pub opens_marks: bool,
-    /// The highest storage format that this process can read and that its settings allow. See [`Member::storage_format`].
+    /// The highest format version of catalogs and blocks that this process can read and that its settings allow. See
+    /// [`Member::storage_format`].
     pub storage_format: Option<u32>,
-    /// The highest storage format that this release can read. See [`Member::reads_format`].
+    /// The highest format version of catalogs and blocks that this release can read. See [`Member::reads_format`].
     pub reads_format: Option<u32>,
 }
 
-/// This process's membership. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or drop. After a
-/// drop, the lease expires by itself.
+/// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or
+/// drop. After a drop, the lease expires by itself.
 #[derive(Debug)]
 pub struct Membership {
     registrar: Arc<Registrar>,
@@ -81,7 +84,8 @@ impl Membership {
         registrar.shared.tasks.spawn("ring keeper", &registrar.stop, async move {
             Arc::clone(&running).run().await;
             drop(until_done);
-            // Returning early would count as a failed task. A superseded process has nothing to renew, and `superseded` reports that.
+            // Wait here, because a task that returns early is reported as failed. Another process has taken over this id, so there is no
+            // lease to renew. The method `superseded` reports the takeover.
             running.stop.cancelled().await;
         });
         let _stop = registrar.stop.clone().drop_guard();
@@ -93,7 +97,8 @@ impl Membership {
         self.registrar.superseded.cancelled().await;
     }
 
-    /// Like [`superseded`](Self::superseded), for tasks that outlive this value.
+    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`superseded`](Self::superseded), it can
+    /// be used by tasks that outlive this value.
     pub fn superseded_token(&self) -> CancellationToken {
         self.registrar.superseded.clone()
     }
@@ -104,7 +109,8 @@ impl Membership {
         self.registrar.update(|own| own.state = state).await
     }
 
-    /// Publishes an announcement to the other members, replacing the previous one.
+    /// Publishes this process's changing values, such as the newest catalog format that it has seen, to the other members. They replace the
+    /// values published before.
     #[boxed]
     pub async fn announce(&self, announcement: &Announcement) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
@@ -226,8 +232,8 @@ impl Registrar {
         Err(RingError::Contended)
     }
 
-    /// Writes the member and liveness records. `fresh` marks the first registration of this incarnation, which takes the id over from any
-    /// previous holder.
+    /// Writes this process's registration and its liveness record. `fresh` is true for the first registration since the process started,
+    /// which takes the id over from any earlier process.
     async fn register(&self, own: &mut Registration, fresh: bool) -> Result<(), RingError> {
         for round in 0..ROUNDS_MAX {
             let view = self.view().await?;
@@ -236,17 +242,19 @@ impl Registrar {
             if !fresh && before.as_ref().is_some_and(|member| member.incarnation != own.instance.incarnation) {
                 return Err(self.mark_superseded(&id));
             }
-            // A restarted member keeps its tokens, so that no work moves to other members.
+            // A restarted member keeps its tokens (positions on the hash ring), so that no work moves to other members.
             if let (true, Some(before)) = (fresh, &before) {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
             }
-            // Keep the tokens only if the commit succeeds. Tokens chosen for an outdated set of members would give unfair shares.
+            // Remember the tokens (positions on the hash ring) only if the commit succeeds. If the members have changed meanwhile, these
+            // tokens would divide the ring unevenly.
             let tokens = self.tokens(own, &view);
             let renewed_at = self.shared.now();
             let lease = self.ensure_lease(own).await?;
             let registered_at_ms = before.map_or_else(|| self.now_ms(), |member| member.registered_at_ms);
-            // A wiped store has a lower epoch than this process has seen. Continue above both, so that the epoch never falls.
+            // Compute the next epoch (the version number of the member list). After a data loss, the store's epoch can be lower than the
+            // one that this process has seen. Continue above both, so that the epoch never falls.
             let epoch = view.epoch().max(self.shared.snapshot().epoch()) + 1;
             let mut writes = vec![
                 Write::Member(Member { tokens: tokens.clone(), ..own.member(registered_at_ms) }),
@@ -254,7 +262,8 @@ impl Registrar {
                 Write::DropForget(id.clone()),
                 Write::Epoch(epoch),
             ];
-            // The first member gives the store's contents a random id. Readers notice from a changed id that the store was wiped.
+            // The first member that registers writes a random id into the store. If other processes later see a different id, they know
+            // that the store has lost its data.
             if view.origin.is_none() {
                 writes.push(Write::Origin(Ulid::from_parts(self.now_ms().unsigned_abs(), self.shared.clock.random())));
             }
@@ -279,7 +288,8 @@ impl Registrar {
         Alive { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
-    /// Chooses this member's tokens, given those of all members with which it shares a token-based role.
+    /// Chooses this member's tokens (positions on the hash ring). It takes into account the tokens of all members that are on the ring of
+    /// one of its roles.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
         let owning = |role: &&Role| role.has_tokens();
         let roles: Vec<Role> = own.instance.roles.iter().filter(owning).copied().collect();
@@ -393,8 +403,8 @@ impl Registrar {
         let lease = self.ensure_lease(own).await?;
         let transaction = Transaction {
             guards: vec![
-                // Members that joined while this process was down did not wait for it to see them. The epoch guard ensures that the epoch
-                // recorded below includes all of these members.
+                // Other members may have joined while this process was down, without waiting for it to see them. This precondition fails if
+                // the member list has changed since `view`. So the list version (epoch) that is recorded below includes all those members.
                 Guard::Epoch(view.epoch_revision()),
                 Guard::Member(id.clone(), stored.revision),
                 Guard::Alive(id.clone(), view.alive_revision(&id)),
@@ -405,7 +415,7 @@ impl Registrar {
             self.shared.presence.begin(view.epoch(), renewed_at);
             info!(member = %id, "restored this process's liveness record in etcd");
         }
-        // If a guard failed, another process changed the keys first. The next heartbeat sees that change.
+        // If a precondition of the transaction failed, another process changed the keys first. The next heartbeat sees that change.
         Ok(())
     }
 
@@ -457,8 +467,9 @@ impl Registrar {
         Err(RingError::Contended)
     }
 
-    /// Restores members that a wiped store has lost and that have not registered again, one per heartbeat. Peers can then recover their
-    /// logs, and newly started processes query them for their rows. Every member tries this, and the first one wins.
+    /// After the store has lost its data, writes back the registration of one member that has not registered again by itself. Other
+    /// ingesters can then recover that member's write-ahead log, and newly started processes query it for its rows. Every member tries this
+    /// at each heartbeat, and the first one wins.
     async fn restore(&self) {
         let Some(member) = self.shared.remembered().into_iter().next() else { return };
         let view = self.shared.view();
@@ -481,8 +492,8 @@ impl Registrar {
         }
     }
 
-    /// Removes lost members that have no log. Every member tries this, and the first one wins. The guards protect members that have come
-    /// back.
+    /// Removes dead members that have no write-ahead log to recover. Every member tries this, and the first one wins. The transaction's
+    /// preconditions prevent the removal of a member that has come back.
     async fn sweep(&self) {
         let lost = self.shared.lost();
         let view = self.shared.view();
@@ -519,7 +530,8 @@ pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -
     }
 }
 
-/// The heartbeat interval: a third of the lease's TTL, less up to a quarter of that as jitter.
+/// Returns the time until the next heartbeat: a third of the lease's time to live, shortened at random by up to 25 %. A 6 s lease gives 1.5
+/// s to 2 s.
 fn heartbeat_interval(clock: &SharedClock, ttl: Duration) -> Duration {
     let third = ttl / 3;
     third * 3 / 4 + jittered(clock, third / 4)

@@ -16,7 +16,7 @@ use crate::store::{
     Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, VersionedValue, Write,
 };
 
-/// The number of transactions kept for watches. Older ones are dropped, as in a compaction of etcd.
+/// The number of transactions kept so that a watch can start at an earlier revision. Older ones are dropped, as in a compaction of etcd.
 const HISTORY_MAX: usize = 1024;
 
 /// An in-memory [`MemberStore`]; clones share the keys. Leases do not expire with time, because the store lives in the same process as its
@@ -205,7 +205,7 @@ impl Keys {
         Listing { revision: self.revision, keys }
     }
 
-    /// The first change after `after`, if there is one.
+    /// Returns the changes of the first transaction after revision `after`, if there is one.
     fn next(&self, after: Revision, generation: u64) -> Result<Option<Batch>, StoreError> {
         if self.down || self.generation != generation {
             return Err(StoreError::Unavailable {

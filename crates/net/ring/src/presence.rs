@@ -1,20 +1,23 @@
 //! Tracks whether this process's member list is guaranteed to include all ingesters (docs/design/tenants.md#which-ingesters-a-query-asks).
 //!
-//! A joining member waits until every healthy querier has seen it. So if a process has been healthy without interruption, and has seen the
-//! epoch at which it became healthy, its list includes every ingester that accepts pushes.
+//! A joining member waits until every healthy querier has seen it. So a process knows every ingester that accepts pushes if two conditions
+//! hold:
+//!
+//! - It has been healthy without interruption.
+//! - Its member list is at least as new as the list at the moment when it became healthy.
 
 use std::time::Duration;
 
 use flamelake_runtime::clock::{Moment, SharedClock};
 use parking_lot::Mutex;
 
-/// The current period in which this process's liveness record has existed without a break. `None` while it may not exist.
+/// Tracks since when the store has shown this process as alive without a break. Holds `None` while the store may show it as down.
 #[derive(Debug, Default)]
 pub(crate) struct LivenessTracker(Mutex<Option<LivenessPeriod>>);
 
 #[derive(Clone, Copy, Debug)]
 struct LivenessPeriod {
-    /// The epoch of the ring when the liveness key was written.
+    /// The version number (epoch) of the member list when this process wrote the key that shows it as alive.
     first_epoch: u64,
     /// When the last successful renewal of the lease was sent.
     renewed_at: Moment,
@@ -35,7 +38,8 @@ impl LivenessTracker {
         *self.0.lock() = None;
     }
 
-    /// Whether this process's lease is certainly valid, and a snapshot at `epoch` includes all members that joined before the lease began.
+    /// Whether the member list with version number `epoch` certainly has every member. This process's lease must still be valid, and the
+    /// list must include all members that joined before the lease began.
     pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
         self.0.lock().is_some_and(|stay| epoch >= stay.first_epoch && stay.renewed_at.elapsed(clock) < lease_ttl)
     }

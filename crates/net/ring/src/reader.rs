@@ -1,5 +1,5 @@
-//! Follows the member store: lists the keys at one revision, watches from the next, and lists again after any error. The last good snapshot
-//! stays in use meanwhile.
+//! Keeps this process's copy of the member list current. It lists the store's keys at one revision, watches for later changes, and lists
+//! again after any error. Meanwhile, the last valid member list stays in use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Lists the keys and starts a watch. Publishes the view before it returns.
+    /// Lists the store's keys and starts watching them. Before it returns, it hands the listed members to the rest of the process.
     pub(crate) async fn begin(&self) -> Result<(View, Changes), StoreError> {
         let listing = self.store.list().await?;
         let revision = listing.revision;
@@ -51,7 +51,7 @@ impl Reader {
         }
     }
 
-    /// Follows the store until `stop` is cancelled.
+    /// Applies the store's changes to the local member list until `stop` is cancelled.
     pub(crate) async fn run(self, begun: (View, Changes)) {
         let (mut view, mut changes) = begun;
         loop {
@@ -80,8 +80,8 @@ impl Reader {
 
     /// Applies changes until the watch ends, and returns the reason.
     async fn follow(&self, view: &mut View, changes: &mut Changes) -> StoreError {
-        // An implausible view, such as one in which most members have vanished, is held back. `held` is the time left until it is published
-        // anyway.
+        // An implausible member list, such as one in which most members have vanished, is not used at once. `held` is the time left until
+        // it is used anyway.
         let mut held = self.shared.retry_held_view();
         loop {
             let next = async {

@@ -71,7 +71,7 @@ impl Ring {
         self.handle.clone()
     }
 
-    /// Registers this process. It takes over an older registration with the same id, including its tokens.
+    /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).
     #[boxed]
     pub async fn join(&self, instance: Instance, state: State) -> Result<Membership, RingError> {
         let shared = Arc::clone(&self.handle.shared);
@@ -79,7 +79,7 @@ impl Ring {
         Membership::join(shared, store, instance, state).await
     }
 
-    /// Stops following the store. Handles keep the last snapshot.
+    /// Stops watching the store for changes. Existing handles keep returning the last known member list.
     pub async fn stop(self) {
         self.stop.cancel();
     }
@@ -113,7 +113,7 @@ pub struct RingHandle {
 }
 
 impl RingHandle {
-    /// The current snapshot, at the cost of one atomic load. Take it once per request to get a consistent view.
+    /// Returns the current member list, at the cost of one atomic load. Take it once per request to get a consistent view.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         self.shared.snapshot()
     }
@@ -123,18 +123,21 @@ impl RingHandle {
         self.store.granted_ttl(self.shared.config.lease_ttl)
     }
 
-    /// A channel that signals each new snapshot. The value is irrelevant.
+    /// Returns a channel that signals each change of the member list. The value in the channel is irrelevant.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.shared.changed()
     }
 
-    /// Like [`snapshot`](Self::snapshot), but returns `None` if the snapshot may lack a member. That is the case while this process is not
-    /// registered, its lease may have expired, or an implausible member list is being held back.
+    /// Like [`snapshot`](Self::snapshot), but returns `None` if the member list may lack a member. That is so in three cases:
+    ///
+    /// - This process is not registered.
+    /// - Its lease may have expired.
+    /// - It keeps using an older list, because the newest one is implausible.
     pub fn complete_snapshot(&self) -> Option<Arc<Snapshot>> {
         self.shared.complete_snapshot()
     }
 
-    /// The epoch of the current snapshot.
+    /// Returns the version number of the current member list. It rises whenever a member registers or is removed.
     pub fn epoch(&self) -> u64 {
         self.snapshot().epoch()
     }
@@ -154,21 +157,21 @@ impl RingHandle {
         }
     }
 
-    /// Completes if a bug has ended the task that follows the store or the task that keeps this process registered.
+    /// Completes if a bug has ended one of the background tasks, which watch the member list and keep this process registered.
     pub async fn failed(&self) -> SupervisorError {
         self.shared.tasks.failed().await
     }
 
-    /// Members that have been down for `ring.forget-after` or that an operator has marked. A peer may now recover their logs. Includes
-    /// members that have no log.
+    /// Returns the members that have been down for `ring.forget-after`, or that an operator has marked for recovery. Another ingester may
+    /// now recover their write-ahead logs. The result includes members that have no log.
     pub fn lost(&self) -> Vec<Arc<Member>> {
         self.shared.lost()
     }
 
-    /// Forgets a dead member at an operator's request.
+    /// Removes a dead member from the cluster at an operator's request.
     ///
-    /// - A member without a log is removed.
-    /// - A member with a shared log is marked, so that a peer recovers it at once.
+    /// - A member without a write-ahead log is removed.
+    /// - A member whose log is in the bucket is marked, so that another ingester recovers the log at once.
     /// - A member whose log is on its own disk is removed only with `accept_loss`. Acknowledged profiles that are not in blocks yet are
     ///   lost.
     ///
@@ -200,7 +203,8 @@ impl RingHandle {
         audit_forget(removed, id, ForgetOutcome::Removed)
     }
 
-    /// Removes a member whose log no peer can recover. The warning is the audit record of the accepted loss.
+    /// Removes a member whose write-ahead log no other ingester can recover. It logs a warning, which serves as the audit record that the
+    /// operator accepted the data loss.
     async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<ForgetOutcome, RingError> {
         if !self.store.commit(removal_transaction(view, id, self.epoch())).await? {
             return Err(RingError::Contended);
@@ -250,7 +254,7 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
 pub enum ForgetOutcome {
     /// The member was removed.
     Removed,
-    /// A peer will recover the member's log and then remove the member.
+    /// Another ingester will recover the member's write-ahead log and then remove the member.
     Marked,
     /// The member was removed, and the data that was only in its log is lost.
     RemovedWithItsLog,

@@ -1,4 +1,5 @@
-//! The state that the reader, the registrar and all handles of one process share.
+//! The state that all ring handles of one process share with its two background tasks. One task watches the member list, and the other
+//! keeps this process registered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,25 +28,26 @@ pub(crate) struct Shared {
     snapshot: ArcSwap<Snapshot>,
     changed: watch::Sender<u64>,
     state: Mutex<ReaderState>,
-    /// Notified when this process's keys are missing or belong to another incarnation.
+    /// Notified when this process's keys in the store are missing, or were written by another run of a process with the same id.
     pub(crate) own_keys_changed: Notify,
-    /// The background tasks of the reader and the registrar.
+    /// The background tasks that watch the member list and keep this process registered.
     pub(crate) tasks: Tasks,
     pub(crate) presence: LivenessTracker,
 }
 
 #[derive(Debug, Default)]
 struct ReaderState {
-    /// The keys as last read, even if they are held back and not in the snapshot yet.
+    /// The store's keys as last read. If they are implausible, the member list that lookups use does not reflect them yet.
     view: View,
-    /// The monotonic time since which the view has been held back.
+    /// Since when (on the monotonic clock) the keys last read have been left unused because they are implausible.
     held_since: Option<Duration>,
-    /// For each member that is down: its incarnation, and the monotonic time at which it was first seen down.
+    /// For each member that is down: the id of its last run, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
     own: Option<(MemberId, Ulid)>,
     /// The random id of the store's contents, as last seen. A different id means that the store has lost all its keys.
     origin: Option<Ulid>,
-    /// Members with a log that never left, but that the store has lost. Queries must still include their rows.
+    /// Members that have a write-ahead log and never left the cluster, but are missing because the store lost data. Queries must still
+    /// include their rows.
     remembered: BTreeMap<MemberId, Arc<Member>>,
 }
 
@@ -58,7 +60,8 @@ impl ReaderState {
             let with_log = before.members().iter().filter(|seen| seen.member.log_url.is_some());
             self.remembered.extend(with_log.map(|seen| (seen.member.id.clone(), Arc::clone(&seen.member))));
         }
-        // Older versions do not write an origin. If there are members but no origin, its absence does not indicate a wipe.
+        // The origin is the random id of the store's contents, and older releases do not write it. So a missing origin does not indicate
+        // data loss if the store has members.
         if origin.is_some() || !self.view.members.is_empty() {
             self.origin = origin;
         }
@@ -89,7 +92,7 @@ impl Shared {
         Moment::now(&self.clock)
     }
 
-    /// Returns the snapshot if it certainly has every ingester that accepts pushes.
+    /// Returns the member list if it certainly has every ingester that accepts pushes.
     pub(crate) fn complete_snapshot(&self) -> Option<Arc<Snapshot>> {
         let state = self.state.lock();
         let snapshot = self.snapshot();
@@ -104,7 +107,7 @@ impl Shared {
         self.changed.subscribe()
     }
 
-    /// The keys as last read.
+    /// Returns the member store's keys as they were last read.
     pub(crate) fn view(&self) -> View {
         self.state.lock().view.clone()
     }
@@ -116,13 +119,13 @@ impl Shared {
         state.remembered.values().filter(|member| own != Some(&member.id)).cloned().collect()
     }
 
-    /// Sets the incarnation whose keys are monitored from now on.
+    /// Sets this process's member id and the id of its current run. From now on, changes of the store are checked for the loss of its keys.
     pub(crate) fn set_own(&self, own: Option<(MemberId, Ulid)>) {
         self.state.lock().own = own;
     }
 
-    /// Publishes a new view, or holds it back if it is implausible. In that case, returns the time after which to call
-    /// [`retry_held_view`](Self::retry_held_view).
+    /// Makes `view` the member list that lookups use, unless it is implausible. In that case, the old list stays, and the result is the
+    /// time after which to call [`retry_held_view`](Self::retry_held_view).
     pub(crate) fn publish(&self, view: View) -> Option<Duration> {
         let now = self.clock.monotonic();
         self.record_contact();
@@ -136,11 +139,12 @@ impl Shared {
         let doubt = find_anomaly(&before, &view);
         state.view = view;
         state.remember(&before);
-        // A wiped or restored store is more likely than the loss of most members. Keep the old snapshot while they register again.
+        // If most members vanish, it is more likely that the store lost data than that they all died. Keep the old member list while they
+        // register again.
         if let Some(doubt) = doubt {
             let since = *state.held_since.get_or_insert_with(|| {
                 self.metrics.refused_total.inc();
-                warn!(doubt, grace = ?self.config.drop_grace, "the member list in etcd changed implausibly; using the previous list for up to ring.drop-grace");
+                warn!(doubt, grace = ?self.config.drop_grace, "the member list in etcd changed implausibly, as if etcd had lost data; using the previous list for up to ring.drop-grace");
                 now
             });
             let left = self.config.drop_grace.saturating_sub(now.saturating_sub(since));
@@ -154,7 +158,7 @@ impl Shared {
         None
     }
 
-    /// Checks whether a view that was held back can be published now.
+    /// Checks whether a member list that was left unused as implausible can be used now. If not, returns the time until the next check.
     pub(crate) fn retry_held_view(&self) -> Option<Duration> {
         self.publish(self.view())
     }
@@ -190,7 +194,7 @@ impl Shared {
         self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Members that have been down for `ring.forget-after` or that an operator has marked.
+    /// Members that have been down for `ring.forget-after` or that an operator has marked for recovery.
     pub(crate) fn lost(&self) -> Vec<Arc<Member>> {
         let now = self.clock.monotonic();
         let state = self.state.lock();
@@ -209,7 +213,7 @@ impl Shared {
     }
 }
 
-/// Whether the member and liveness records both exist and belong to this incarnation.
+/// Whether the member's registration and liveness record both exist, and both were written by the process run `incarnation`.
 pub(crate) fn is_registered(view: &View, id: &MemberId, incarnation: Ulid) -> bool {
     let member = view.members.get(id).filter(|stored| stored.value.incarnation == incarnation);
     member.is_some_and(|stored| view.is_healthy(&stored.value))

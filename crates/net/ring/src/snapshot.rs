@@ -16,9 +16,9 @@ pub struct MemberStatus {
     pub member: Arc<Member>,
     /// Whether the member holds a valid lease.
     pub healthy: bool,
-    /// Whether an operator has marked the member for recovery.
+    /// Whether an operator has requested that another ingester recover this member's write-ahead log at once.
     pub forget: bool,
-    /// Whether the storage uses a format version that the member cannot read.
+    /// Whether the cluster stores catalogs in a format version that is too new for this member.
     is_outdated: bool,
 }
 
@@ -39,7 +39,8 @@ impl MemberStatus {
     }
 }
 
-/// The token ring of one role. `members` maps its member numbers to indices in the snapshot.
+/// The hash ring of the members that have one role. The hash ring numbers its members from 0, and `members` maps these numbers to indices
+/// in the full member list.
 #[derive(Clone, Debug, Default)]
 struct RoleRing {
     members: Vec<usize>,
@@ -69,7 +70,7 @@ impl Snapshot {
         Self { epoch, members, ingesters, gateways, compactors }
     }
 
-    /// The epoch of the last change of membership or tokens that this process has seen.
+    /// The version number of this member list. It rises when members or their positions on the hash ring change.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -91,18 +92,19 @@ impl Snapshot {
         self.members.iter().filter(move |seen| seen.member.has_role(role))
     }
 
-    /// The number of live, active members of a role. Quantities that the whole cluster shares are divided by it.
+    /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
     pub fn usable(&self, role: Role) -> usize {
         self.with_role(role).filter(|seen| seen.is_usable()).count()
     }
 
-    /// Up to `count` ingesters that accept writes, in order of preference: the owner of the key, then its neighbours.
+    /// Up to `count` ingesters that accept writes, in order of preference: the owner of the position `key` on the hash ring, then its
+    /// neighbours.
     pub fn ingesters_for(&self, key: RingKey, count: usize) -> Vec<Arc<Member>> {
         self.ingesters.neighbours(&self.members, key, count, MemberStatus::takes_writes)
     }
 
-    /// Up to `count` ingesters that accept writes for a service whose tenant uses `tenant_shards` of them, in order of preference. The
-    /// tenant's ingesters come first, and then their neighbours.
+    /// Returns up to `count` ingesters that accept writes for a service, in order of preference. The service's tenant is assigned
+    /// `tenant_shards` ingesters. These come first, followed by their neighbours on the hash ring as fallbacks.
     pub fn ingesters_for_service(
         &self,
         tenant: &TenantId,
@@ -110,13 +112,14 @@ impl Snapshot {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Arc<Member>> {
-        // A tenant that may use all ingesters needs no subset, so its services go straight onto the token ring.
+        // If the tenant may use all ingesters, there is no subset to choose. Look up the service directly on the hash ring.
         if tenant_shards >= self.ingesters.members.len() {
             return self.ingesters_for(RingKey::for_service(tenant, service), count);
         }
         let mut members = self.ingesters_for(RingKey::for_first_ingester(tenant), tenant_shards.max(count));
         let shards = tenant_shards.min(members.len());
-        // With rendezvous hashing, a service moves only to an ingester that is new to the tenant.
+        // Sort by a hash of service and ingester (rendezvous hashing). When the tenant gets more ingesters, a service either stays or moves
+        // to one of the new ones.
         members[..shards].sort_by_cached_key(|member| RingKey::for_service_and_member(service, member.id.as_str()));
         members.truncate(count);
         members
@@ -132,19 +135,21 @@ impl Snapshot {
         self.compactors.first(&self.members, RingKey::for_tenant(tenant), MemberStatus::is_usable)
     }
 
-    /// The position of a member among the usable compactors, and their number. `None` if it is not one of them.
+    /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
+    /// them.
     pub fn compactor_position(&self, id: &MemberId) -> Option<(usize, usize)> {
         let mut usable = self.with_role(Role::Compactor).filter(|seen| seen.is_usable());
         Some((usable.position(|seen| seen.member.id == *id)?, self.usable(Role::Compactor)))
     }
 
-    /// The highest format of catalogs and blocks that all members read. Members that are down count too, because they may come back.
+    /// The highest format version of catalogs and blocks that all members read. Members that are down count too, because they may come
+    /// back.
     pub fn storage_format(&self) -> u32 {
         self.members.iter().map(|seen| seen.member.storage_format.unwrap_or(1)).min().unwrap_or(1)
     }
 
-    /// The querier that evaluates a tenant's recording rules. Queriers have no tokens, so this uses rendezvous hashing over the usable
-    /// ones.
+    /// The querier that evaluates a tenant's recording rules. Queriers have no positions on the hash ring, so this uses rendezvous hashing
+    /// over the usable ones.
     pub fn querier_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
         let wanted = |seen: &&MemberStatus| {
             let id = &seen.member.id;
@@ -156,8 +161,8 @@ impl Snapshot {
             .map(|seen| Arc::clone(&seen.member))
     }
 
-    /// The fraction of a role's ring that each of its members owns, from 0 to 1, even if the member is down. Empty for roles without
-    /// tokens.
+    /// Returns each member with this role, even if it is down, and the fraction of the hash ring that it owns (0 to 1). Empty for roles
+    /// that have no hash ring.
     pub fn shares(&self, role: Role) -> Vec<(&Arc<Member>, f64)> {
         let Some(circle) = self.circle(role) else { return Vec::new() };
         let members = circle.members.iter().map(|at| &self.members[*at].member);

@@ -1,7 +1,7 @@
 //! The interface of the member store: revisions, leases and transactions, modelled on etcd.
 //!
-//! [`EtcdStore`](crate::EtcdStore) serves clusters. [`MemoryStore`](crate::MemoryStore) serves a single process, tests and simulations. The
-//! reader and the registrar interpret the keys.
+//! [`EtcdStore`](crate::EtcdStore) serves clusters. [`MemoryStore`](crate::MemoryStore) serves a single process, tests and simulations. A
+//! store only holds the keys; the modules `reader` and `membership` interpret them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use ulid::Ulid;
 use crate::error::StoreError;
 use crate::member::{Alive, Member, MemberId};
 
-/// The revision of the store or of one key. 0 means that the key is absent.
+/// A counter that the store raises with each transaction. A key's revision is the counter's value at its last change, and 0 if the key is
+/// absent.
 pub type Revision = i64;
 
 /// Identifies a lease.
@@ -36,11 +37,12 @@ pub enum Change {
     Member(MemberId, Option<VersionedValue<Arc<Member>>>),
     /// A member's liveness record changed.
     Alive(MemberId, Option<VersionedValue<Alive>>),
-    /// A member's recovery mark was set or removed.
+    /// An operator's request to recover this member's write-ahead log at once was stored (`true`) or removed (`false`).
     Forget(MemberId, bool),
-    /// The epoch changed.
+    /// The epoch (the version number of the member list) changed.
     Epoch(Option<VersionedValue<u64>>),
-    /// The origin changed. The first registration in an empty store generates this id, so it differs after all keys were lost.
+    /// The random id of the store's contents changed. The first registration in an empty store generates this id, so it differs after all
+    /// keys were lost.
     Origin(Option<VersionedValue<Ulid>>),
 }
 
@@ -69,7 +71,7 @@ pub enum Guard {
     Member(MemberId, Revision),
     /// The revision of a member's liveness record.
     Alive(MemberId, Revision),
-    /// The revision of the epoch.
+    /// The revision of the key that holds the epoch (the version number of the member list).
     Epoch(Revision),
 }
 
@@ -84,17 +86,17 @@ pub enum Write {
     Alive(MemberId, Alive, LeaseId),
     /// Deletes a liveness record.
     DropAlive(MemberId),
-    /// Marks a member for recovery.
+    /// Requests that another ingester recover this member's write-ahead log at once.
     Forget(MemberId),
-    /// Deletes the recovery mark.
+    /// Deletes the request to recover this member's write-ahead log.
     DropForget(MemberId),
-    /// Sets the epoch.
+    /// Sets the epoch (the version number of the member list).
     Epoch(u64),
-    /// Sets the origin, the id of the store's current contents.
+    /// Sets the random id of the store's contents, by which processes notice that the store has lost its data.
     Origin(Ulid),
 }
 
-/// Writes that are applied atomically if all guards hold.
+/// Writes that are applied atomically if all preconditions (`guards`) hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
     /// The preconditions, which must all hold.
@@ -123,6 +125,7 @@ pub trait MemberStore: Send + Sync + fmt::Debug {
     async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError>;
     /// Revokes a lease, which deletes all liveness records attached to it.
     async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError>;
-    /// Applies the writes if all guards hold, and returns whether they did. After an error, the writes may or may not have been applied.
+    /// Applies the writes if all preconditions of the transaction hold, and returns whether they did. After an error, the writes may or may
+    /// not have been applied.
     async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError>;
 }

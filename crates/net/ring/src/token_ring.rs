@@ -1,4 +1,5 @@
-//! The token ring of one role: finds the owner of a key and its neighbours. It is immutable and rebuilt for each snapshot.
+//! The consistent-hash ring of the members with one role. It finds the member that owns a position, and that member's neighbours. It is
+//! immutable, and is rebuilt whenever the member list changes.
 
 use crate::key::RingKey;
 use crate::tokens::{RING_SIZE, range_len};
@@ -6,7 +7,7 @@ use crate::tokens::{RING_SIZE, range_len};
 /// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
 #[derive(Clone, Debug, Default)]
 pub struct TokenRing {
-    /// Pairs of token and member, sorted by token, without duplicate tokens.
+    /// Pairs of a token (a position on the hash ring) and the index of its member, sorted by token, without duplicate tokens.
     tokens: Vec<(u32, u32)>,
     /// The zone of each member as a number.
     zones: Vec<u32>,
@@ -14,8 +15,8 @@ pub struct TokenRing {
 }
 
 impl TokenRing {
-    /// Builds the ring from each member's tokens and zone. A duplicate token goes to the first member that has it, so pass the members
-    /// sorted by id.
+    /// Builds the ring from each member's tokens (positions on the hash ring) and zone. A duplicate token goes to the first member that has
+    /// it, so pass the members sorted by id.
     pub fn new<'a>(members: impl IntoIterator<Item = (&'a [u32], &'a str)>) -> Self {
         let mut tokens = Vec::new();
         let mut zones = Vec::new();
@@ -33,7 +34,7 @@ impl TokenRing {
         Self { tokens, zones, zone_count: names.len() }
     }
 
-    /// The first usable member at or after the key.
+    /// Returns the index of the first member, clockwise from the position `key`, for which `usable` returns true.
     pub fn first(&self, key: RingKey, usable: impl Fn(usize) -> bool) -> Option<usize> {
         self.clockwise(key).find(|member| usable(*member))
     }
@@ -95,7 +96,8 @@ impl TokenRing {
         shares.into_iter().map(|share| share as f64 / RING_SIZE as f64).collect()
     }
 
-    /// All ranges: exclusive start, inclusive end and owner.
+    /// Returns the ranges into which the members' positions divide the ring, each as its exclusive start, its inclusive end and the index
+    /// of its member.
     pub fn ranges(&self) -> impl Iterator<Item = (u32, u32, usize)> {
         let last = self.tokens.last().map_or(0, |(token, _)| *token);
         let before = std::iter::once(last).chain(self.tokens.iter().map(|(token, _)| *token));

@@ -1,4 +1,5 @@
-//! Chooses tokens deterministically instead of at random: a joining member takes its fair share from the shares of the others.
+//! Chooses the tokens (positions on the hash ring) of a joining member, deterministically instead of at random. The member takes an equal
+//! share of the ring from the other members.
 //!
 //! A token owns the keys from the previous token (exclusive) to itself (inclusive). Each new token is placed in the largest range of the
 //! member with the largest share, and takes the front of that range. In the end, the new member owns 1/n of the keys, and no other member
@@ -11,8 +12,8 @@ use crate::member::{Member, TOKENS_MAX};
 /// The number of keys on the ring.
 pub(crate) const RING_SIZE: u64 = 1 << 32;
 
-/// Returns the sorted tokens for the member `joining`: its previous tokens `kept`, trimmed or extended to `count`. `others` are the
-/// remaining members, in any order.
+/// Returns the sorted tokens (positions on the hash ring) for the member `joining`. They are its previous tokens `kept`, trimmed or
+/// extended to `count`. `others` are the remaining members, in any order.
 ///
 /// Returns fewer than `count` tokens only if the ring is full.
 pub fn choose_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Member]) -> Vec<u32> {
@@ -32,7 +33,8 @@ pub fn choose_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Membe
     all.dedup_by_key(|(token, _)| *token);
     let owners = others.iter().filter(|member| !member.tokens.is_empty()).count() as u64;
     let mut shares = Shares::of(&all, mine + 1, seed);
-    // The keys that the member lacks for an equal share. Each remaining token takes an equal part of them.
+    // The number of ring positions that the member still needs for an equal share of the ring. Each token that remains to be placed takes
+    // an equal part of them.
     let mut wanted = (RING_SIZE / (owners + 1)).saturating_sub(shares.by_owner[mine]);
     while kept.len() < count {
         let left = (count - kept.len()) as u64;
@@ -52,7 +54,8 @@ fn trim(kept: &[u32], count: usize) -> Vec<u32> {
     (0..count).map(|index| kept[index * kept.len() / count]).collect()
 }
 
-/// The tokens of the first member: equal ranges from a start that depends on `seed`.
+/// Returns the tokens (positions on the hash ring) of a cluster's first member. They are evenly spaced, from a start that depends on
+/// `seed`.
 fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     let start = (seed >> 32) as u32;
     let mut tokens: Vec<u32> =
@@ -61,7 +64,8 @@ fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     tokens
 }
 
-/// A range, ordered by length so that the largest is on top of a heap. Ties are broken differently for each joining member.
+/// A range of the hash ring that one member owns. Ranges are ordered by length so that the largest is on top of a heap. Ties are broken
+/// differently for each joining member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Range {
     len: u64,
@@ -69,17 +73,19 @@ struct Range {
     end: u32,
 }
 
-/// The share and ranges of each owner, with heaps to find the largest.
+/// How much of the hash ring each member owns, and in which ranges. Heaps find the member with the largest share, and its largest range.
 struct Shares {
     seed: u64,
     by_owner: Vec<u64>,
     ranges: Vec<BinaryHeap<Range>>,
-    /// Share, tie-breaker and owner. Stale entries are skipped when they are popped.
+    /// A heap of the members by their share of the ring. Each entry is the share, a tie-breaker and the member's index. Outdated entries
+    /// are skipped when they are popped.
     largest: BinaryHeap<(u64, u64, usize)>,
 }
 
 impl Shares {
-    /// Computes the share of each owner. `all` holds pairs of token and owner, and must be sorted and free of duplicate tokens.
+    /// Computes how much of the hash ring each member owns. `all` holds pairs of a token (a ring position) and its member. It must be
+    /// sorted and free of duplicate tokens.
     fn of(all: &[(u32, usize)], owners: usize, seed: u64) -> Self {
         let mut shares = Self {
             seed,
@@ -109,8 +115,8 @@ impl Shares {
         self.largest.push((self.by_owner[owner], mix(self.seed ^ owner as u64), owner));
     }
 
-    /// Places a token for `mine` that takes up to `want` keys from the owner with the largest share. Returns the token and the number of
-    /// keys taken, or `None` if no range has two or more keys.
+    /// Places a new token on the hash ring for the member `mine`. The token takes up to `want` positions from the member with the largest
+    /// share. Returns the token and the number of positions taken, or `None` if no range can be divided.
     fn cut(&mut self, want: u64, mine: usize) -> Option<(u32, u64)> {
         loop {
             let (share, _, owner) = self.largest.pop()?;
@@ -124,13 +130,13 @@ impl Shares {
             let left = self.range(rest, range.end);
             self.ranges[owner].push(left);
             self.push_owner(owner);
-            // The new token takes the front of the range, so the remainder keeps its old token.
+            // The new token owns the start of the divided range. The old token, at the end of the range, keeps the remainder.
             return Some((range.end.wrapping_sub(rest as u32), took));
         }
     }
 }
 
-/// The number of keys after `before`, up to and including `token`. If the two are equal, this is the whole ring.
+/// The number of ring positions after `before`, up to and including `token`. If the two are equal, this is the whole ring.
 pub(crate) fn range_len(before: u32, token: u32) -> u64 {
     match token.wrapping_sub(before) {
         0 => RING_SIZE,

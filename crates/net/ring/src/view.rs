@@ -57,13 +57,13 @@ impl View {
         self.alive.get(id).map_or(0, |stored| stored.revision)
     }
 
-    /// Whether the member has a liveness record of the same incarnation as its registration.
+    /// Whether the member has a liveness record, written by the same run of its process as its registration.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         self.alive.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation)
     }
 
-    /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
-    /// members that the store has lost; they are included as down.
+    /// Builds the member list that lookups use. Its epoch (version number) is at least `epoch_floor`, so that callers never see the epoch
+    /// decrease. `remembered` are members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
         let seen = |stored: &VersionedValue<Arc<Member>>| {
             MemberStatus::new(
@@ -78,8 +78,8 @@ impl View {
     }
 }
 
-/// Returns the reason why `view` is implausible after `before`: most members vanished at once, or the epoch decreased. Both are signs of a
-/// store that was wiped or restored.
+/// Returns the reason why `view` is implausible after `before`: most members vanished at once, or the epoch (the version number of the
+/// member list) decreased. Both are signs of a store that was wiped or restored.
 pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();

@@ -1,4 +1,5 @@
-//! Builds the router of a port from RPC methods, plain HTTP routes, health checks and reflection, and wraps it in the shared layers.
+//! Builds the router of a port from RPC methods, plain HTTP routes, health checks and reflection, and wraps it in the middleware that all
+//! ports use.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub struct App {
 }
 
 impl App {
-    /// Creates an app without routes, which answers every request with 404.
+    /// Creates a builder without routes. Its router answers every request with 404.
     pub fn new() -> Self {
         Self::default()
     }
@@ -50,7 +51,8 @@ impl App {
         self
     }
 
-    /// Adds the methods, routes and descriptors of `other`. Its guard and its allowed hosts are ignored.
+    /// Adds the methods, routes and reflection descriptors of `other`. The authentication settings (`guard`) and the allowed hosts of
+    /// `other` are ignored.
     pub fn merge(self, other: Self) -> Self {
         let mut merged = self.rpc(other.rpc).plain(other.plain);
         merged.descriptor_sets.extend(other.descriptor_sets);
@@ -80,7 +82,7 @@ impl App {
         self
     }
 
-    /// Checks every request with `guard`. Without a guard, every request is admitted.
+    /// Makes `guard` check the credentials and permissions of every request. With `None`, every request is admitted.
     pub fn guard(mut self, guard: Option<Guard>) -> Self {
         self.guard = guard;
         self

@@ -30,7 +30,7 @@ impl BodyBudget {
         Arc::new(Self { pool, large, idle_max, total_max })
     }
 
-    /// Creates the memory account of one request. The caller must keep it until the request is answered.
+    /// Creates the record of how much memory one request uses. The caller must keep it until the request is answered.
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
@@ -47,23 +47,23 @@ pub(crate) enum BodyFault {
     Broken,
 }
 
-/// The part of the budget that one request holds, and any fault in reading its body.
+/// The memory that one request has reserved from its port's budget, and any error that occurred while its body was read.
 #[derive(Debug)]
 pub(crate) struct BodyShare {
     budget: Arc<BodyBudget>,
     memory: RequestMemory,
-    /// The permit that a large body needs before it is read.
+    /// A body of 1 MiB or more must reserve memory for its whole length before it is read. This is that reservation.
     permit: OnceLock<LargeBodyPermit>,
     fault: OnceLock<BodyFault>,
 }
 
 impl BodyShare {
-    /// The first fault that occurred, if any.
+    /// The first error that occurred while the body was read, if any.
     pub(crate) fn fault(&self) -> Option<BodyFault> {
         self.fault.get().copied()
     }
 
-    /// The memory account of the whole request, which includes its body.
+    /// Returns the record of all memory that the request has reserved, including the memory for its body.
     pub(crate) fn memory(&self) -> &RequestMemory {
         &self.memory
     }
@@ -74,7 +74,7 @@ impl BodyShare {
     }
 }
 
-/// Whether the body may be read yet. A large body first waits for a permit.
+/// Whether the body may be read yet. A large body first waits until there is memory for all of it.
 enum ReadState {
     NotStarted,
     Waiting(BoxFuture<'static, Option<LargeBodyPermit>>),

@@ -18,7 +18,8 @@ const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 
-/// The content security policy for responses without one of their own. A browser may display them, but may not run or load anything.
+/// The content security policy for responses without one of their own. A browser may display such a response, but may not run scripts or
+/// load other resources for it.
 const POLICY: HeaderValue =
     HeaderValue::from_static("default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'");
 
@@ -49,8 +50,8 @@ fn is_cross_site(uri: &Uri, headers: &HeaderMap) -> bool {
         // `none` means that the user started the request, from the address bar or a bookmark.
         return headers.get_all(FETCH_SITE).iter().any(|site| site != "same-origin" && site != "none");
     }
-    // Older browsers, and all browsers on plain HTTP, send only `Origin`. It cannot be compared if a proxy has replaced `Host`, so
-    // `X-Requested-With` is also accepted as proof that the request comes from the web UI.
+    // Older browsers, and all browsers on plain HTTP, send only `Origin`. `Origin` cannot be compared with `Host` if a proxy has replaced
+    // `Host`. So `X-Requested-With` is also accepted as proof that the request comes from the web UI.
     let Some(origin) = headers.get(header::ORIGIN).filter(|_| !headers.contains_key(REQUESTED_WITH)) else {
         return false;
     };
@@ -65,8 +66,8 @@ fn is_own_origin(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
     let forwarded_port = headers.get(FORWARDED_PORT).and_then(|port| port.to_str().ok());
     server_names(uri, headers).any(|name| {
         let (own_host, own_port) = host::split(name);
-        // A name without a port means the default port of the scheme. A proxy may have changed the scheme, so accept any origin without a
-        // port.
+        // A host name without a port implies the default port of the scheme. A proxy may have changed the scheme, so accept any origin
+        // without a port.
         let is_own_port = match own_port.or(forwarded_port) {
             Some(own) => own == port,
             None => explicit_port.is_none(),

@@ -20,7 +20,8 @@ pub(crate) enum NotLocal {
     Address,
     /// A proxy on this machine forwarded the request, possibly for a remote client.
     Proxy,
-    /// The request uses HTTP/1.0. That is the only sign of nginx before 1.29.7 if it is configured with just `proxy_pass`.
+    /// The request uses HTTP/1.0, so it may come through nginx. Before 1.29.7, nginx with only `proxy_pass` configured forwards with
+    /// HTTP/1.0 and gives no other sign of being a proxy.
     Http10,
     /// The request names a host other than the loopback interface. Either a proxy forwarded it, or a web page used DNS rebinding.
     Host,

@@ -20,7 +20,7 @@ pub fn http_status(code: ErrorCode) -> StatusCode {
     }
 }
 
-/// Returns the code for an HTTP status, for plain routes that choose the status first.
+/// Returns the error code that matches an HTTP status. It serves plain HTTP handlers, which specify their errors by status.
 pub fn from_http_status(status: StatusCode) -> ErrorCode {
     match status.as_u16() {
         400 | 413 => ErrorCode::InvalidArgument,

@@ -45,7 +45,8 @@ impl Codec {
     }
 }
 
-/// Collects JSON. Most writes are a single quote or comma, and a plain vector would call `memcpy` for each of them.
+/// An output buffer for JSON that is optimised for one-byte writes. Most writes are a single quote or comma, and a plain vector would call
+/// `memcpy` for each of them.
 struct JsonBuffer(Vec<u8>);
 
 impl std::io::Write for JsonBuffer {
@@ -67,7 +68,8 @@ impl std::io::Write for JsonBuffer {
     }
 }
 
-/// The estimated memory per value of a parsed JSON tree, in which each object is a map with room for eleven fields.
+/// The estimated memory, in bytes, per value when JSON is parsed into a generic tree. It is high because even a small JSON object allocates
+/// a map with room for eleven fields.
 const TREE_VALUE_BYTES: usize = 512;
 
 fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Result<M, StatusError> {

@@ -28,7 +28,7 @@ pub struct ServerConfig {
     pub drain_timeout: Duration,
     /// The maximum size of an RPC message, both before and after decompression, for methods without a limit of their own.
     pub body_bytes_max: usize,
-    /// A prefix under which every route is also served.
+    /// A URL path prefix, such as `/profiles`, under which every route is also served.
     pub path_prefix: PathPrefix,
 }
 

@@ -43,11 +43,12 @@ const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-coll
 /// An allowance for gRPC framing on top of a message limit, so that the limit applies to the message itself in every protocol.
 const FRAMING_BYTES_MAX: usize = 1024;
 
-/// gRPC sends an error message twice in its trailers, in percent-encoding and in base64. Many clients accept only 8 KiB of trailers, and
-/// otherwise replace the error by one of their own, which they do not retry.
+/// Maximum length of an error message in gRPC. gRPC sends an error message twice in its trailers, in percent-encoding and in base64. Many
+/// clients accept only 8 KiB of trailers, and otherwise replace the error by one of their own, which they do not retry.
 const GRPC_MESSAGE_BYTES_MAX: usize = 1536;
 
-/// Carries the error code of a call out of the engine, because gRPC responds with HTTP 200 even to failed calls. 0 means `ok`.
+/// Passes the error code of a call from its handler to the middleware around the `connectrpc` library. The HTTP status cannot do that,
+/// because gRPC responds with 200 even to failed calls. 0 means `ok`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome(Arc<AtomicU8>);
 
@@ -60,7 +61,7 @@ impl Outcome {
 /// Serves all RPC methods of a port.
 #[derive(Clone)]
 pub(crate) struct Engine {
-    /// The engine's service. It is in an `Arc` because every outer layer clones the engine for each request.
+    /// The service of the `connectrpc` library. It is in an `Arc` because each middleware clones this struct for each request.
     service: Arc<ConnectRpcService<Methods>>,
 }
 
@@ -105,7 +106,7 @@ impl Engine {
     }
 }
 
-/// Builds an error response in the request's protocol, for errors that occur outside the engine.
+/// Builds an error response in the request's protocol, for errors that occur outside the engine (the `connectrpc` library).
 pub(crate) fn error_response(error: &StatusError, request_headers: &HeaderMap) -> Response<Body> {
     connect_error(error).into_http_response(request_headers).map(into_axum)
 }
@@ -123,7 +124,7 @@ fn into_axum(body: ConnectRpcBody) -> Body {
     }
 }
 
-/// The engine identifies a method by its path without the leading slash.
+/// The `connectrpc` library identifies a method by its path without the leading slash.
 fn strip_leading_slash(path: &'static str) -> &'static str {
     path.strip_prefix('/').unwrap_or(path)
 }
@@ -199,7 +200,7 @@ impl Dispatcher for Methods {
                 Ok(Err(error)) => Err(record_outcome(error, outcome)),
                 Err(panic) => {
                     panics.inc();
-                    error!(path, panic = panic_text(&*panic), "handler panicked");
+                    error!(path, panic = panic_text(&*panic), "a request handler panicked, which is a bug; please report this");
                     Err(record_outcome(panicked().into(), outcome))
                 }
             }
@@ -254,7 +255,8 @@ fn failed_call(error: StatusError, outcome: Option<Outcome>) -> UnaryResult {
     Box::pin(std::future::ready(Err(record_outcome(error.into(), outcome))))
 }
 
-/// Converts a handler's error to the engine's error type, and stores its code in `outcome`. Only gRPC and gRPC-Web calls have an `outcome`.
+/// Converts a handler's error to the error type of the `connectrpc` library, and stores its code in `outcome`. Only gRPC and gRPC-Web calls
+/// have an `outcome`.
 fn record_outcome(error: RpcError, outcome: Option<Outcome>) -> ConnectError {
     let RpcError { mut status, retry_after } = error;
     if let Some(outcome) = &outcome {
@@ -263,7 +265,7 @@ fn record_outcome(error: RpcError, outcome: Option<Outcome>) -> ConnectError {
     }
     let mut converted = connect_error(&status);
     if let Some(delay) = retry_after {
-        // `Retry-After` has whole seconds, and both protocols must state the same delay.
+        // Round up to whole seconds, as the HTTP header `Retry-After` requires. The gRPC detail `RetryInfo` must state the same delay.
         let seconds = delay.as_secs().saturating_add(u64::from(delay.subsec_nanos() > 0));
         converted = converted.with_detail(retry_info(Duration::from_secs(seconds)));
         if outcome.is_none() {
@@ -302,8 +304,8 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("the panic has no message")
 }
 
-/// A gzip provider that reads all members of a stream. The engine's own reader stops after the first member and silently loses the rest.
-/// Responses are still compressed by the engine's provider, which reuses its state.
+/// A gzip codec that also reads concatenated gzip streams. The reader of the `connectrpc` library stops after the first stream and silently
+/// loses the rest. Responses are still compressed by the library's codec, which reuses its state.
 struct Gzip(GzipProvider);
 
 impl CompressionProvider for Gzip {
@@ -324,7 +326,8 @@ impl CompressionProvider for Gzip {
     }
 }
 
-/// The provider for deflate or zstd. These are meant for requests. A response uses them only if the client accepts nothing else.
+/// The deflate or zstd codec for the `connectrpc` library. These encodings are meant for requests. A response uses them only if the client
+/// accepts nothing else.
 struct OtherEncoding(ContentEncoding);
 
 impl CompressionProvider for OtherEncoding {
@@ -345,14 +348,14 @@ impl CompressionProvider for OtherEncoding {
     }
 }
 
-/// The error returned if the engine requests a streaming decompressor. That should not happen, because every provider here implements
-/// `decompress_with_limit`.
+/// The error returned if the engine (the `connectrpc` library) requests a streaming decompressor. That should not happen, because every
+/// codec here implements `decompress_with_limit`.
 fn streaming_unsupported() -> ConnectError {
     ConnectError::internal("internal error: streaming decompression is not supported")
 }
 
-/// Decompresses a message and then charges the request for its size. Charging afterwards is safe, because each thread decompresses at most
-/// one message at a time.
+/// Decompresses a message, and then counts its size against the request's memory limit. Counting afterwards is safe, because each thread
+/// decompresses at most one message at a time.
 fn unpack(encoding: ContentEncoding, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
     let plain = encoding.unpack(data, bytes_max).map_err(|error| match error {
         EncodingError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),

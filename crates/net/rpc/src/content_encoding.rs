@@ -23,7 +23,7 @@ const STEP_BYTES: usize = 16 << 10;
 /// The compression of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ContentEncoding {
-    /// RFC 1952, with one or several members.
+    /// Gzip (RFC 1952). Several concatenated gzip streams are accepted too.
     Gzip,
     /// RFC 1950 (zlib), or raw RFC 1951, which some clients send under this name.
     Deflate,
@@ -152,7 +152,7 @@ impl ContentEncoding {
     }
 }
 
-/// Reads to the end. Returns `None` if the output exceeds `bytes_max`.
+/// Reads all output of a decompressor. Returns `None` if the output exceeds `bytes_max`.
 fn read(packed: impl Read, packed_bytes: usize, bytes_max: usize) -> io::Result<Option<Bytes>> {
     let mut plain = Vec::with_capacity(packed_bytes.saturating_mul(2).min(bytes_max));
     packed.take((bytes_max as u64).saturating_add(1)).read_to_end(&mut plain)?;

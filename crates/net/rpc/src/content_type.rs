@@ -7,7 +7,7 @@ pub(crate) const ACCEPT_POST: &str = "application/grpc, application/grpc+json, a
     application/grpc+proto, application/grpc-web, application/grpc-web+json, application/grpc-web+json; charset=utf-8, \
     application/grpc-web+proto, application/json, application/json; charset=utf-8, application/proto";
 
-/// The three protocols of the port.
+/// The three RPC protocols that a port serves: Connect, gRPC and gRPC-Web.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     Connect,
@@ -20,7 +20,7 @@ pub(crate) enum Protocol {
 pub(crate) struct ContentType {
     pub(crate) protocol: Protocol,
     pub(crate) canonical: &'static str,
-    /// The content type that is passed to the protocol engine.
+    /// The spelling of the content type that the `connectrpc` library recognises.
     pub(crate) engine: &'static str,
 }
 

@@ -1,7 +1,7 @@
 //! A timeout for the first bytes of a connection.
 //!
-//! The first bytes decide between HTTP/1.1 and HTTP/2, and the timeouts of both protocols start only after that. Without this one, a client
-//! that sends nothing could hold a connection for ever.
+//! The first bytes decide between HTTP/1.1 and HTTP/2, and the timeouts of both protocols start only after that. Without this timeout, a
+//! client that sends nothing could hold a connection for ever.
 
 use std::io;
 use std::pin::Pin;

@@ -24,7 +24,8 @@ use crate::content_type::{ContentType, Protocol};
 use crate::service::refuse;
 use crate::{Caller, HttpError, connect};
 
-/// Answers the guard's checks from what the router and the socket stored in the request's extensions.
+/// Gives the authentication code the facts that it needs about a request: whether it has a route, and where it comes from. They are read
+/// from the request's extensions.
 struct RoutedRequest<'a>(&'a Request<Body>);
 
 impl PortChecks for RoutedRequest<'_> {
@@ -52,11 +53,13 @@ impl PortChecks for RoutedRequest<'_> {
 #[derive(Clone, Debug)]
 pub struct AdminCaller(pub String);
 
-/// The only tenants whose tokens the caller may manage. `None` for an operator. It is stored in the request's extensions.
+/// The tenants whose access tokens the caller may manage. `None` for an operator, who is not restricted. The value is stored in the
+/// request's extensions.
 #[derive(Clone, Debug)]
 pub struct OwnTenants(pub Option<Vec<TenantId>>);
 
-/// Refuses the request, or passes it to `next` with the tenant header that the guard chose.
+/// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
+/// tenant header that `guard` chose.
 pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
         translate_datadog_credentials(request.headers_mut(), tenancy == Tenancy::Multi);
@@ -84,7 +87,8 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
         request.extensions_mut().insert(OwnTenants(own_tenants));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
-    // A token for several tenants has no default tenant. If the handler needs one, its 401 is replaced below by one that explains this.
+    // An access token that is valid for several tenants does not imply one tenant. If the request names no tenant and the handler needs
+    // one, the handler returns 401. The code below replaces that response with one that explains the cause.
     let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();
     let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
     let headers = request.headers_mut();
@@ -120,7 +124,7 @@ async fn run_during(lives: &AdmittedLives, request: Request<Body>, next: Next) -
     })
 }
 
-/// Changes the challenge of a 401 so that the web UI offers to sign in.
+/// Changes the `WWW-Authenticate` header of a 401 response so that the web UI offers to sign in.
 fn offer_sign_on(response: &mut Response<Body>) {
     if let Some(challenge) = response.headers_mut().get_mut(header::WWW_AUTHENTICATE) {
         *challenge = HeaderValue::from_static("Bearer realm=\"flamelake\", sign_on=\"/auth/login\"");

@@ -65,7 +65,7 @@ impl Health {
         router.body_limit(CHECK, MESSAGE_BYTES_MAX)
     }
 
-    /// Returns the tonic service. The public port uses only its `Watch`, and a plain gRPC port uses both methods.
+    /// Returns the tonic service. The public port uses it only for `Watch`. A gRPC-only port uses it for both `Check` and `Watch`.
     pub fn grpc_service(&self) -> HealthServer<impl HealthRpc> {
         HealthServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }

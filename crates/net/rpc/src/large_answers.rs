@@ -29,7 +29,7 @@ tokio::task_local! {
     static WANTS_THREAD: Cell<bool>;
 }
 
-/// Runs `work`, which encodes or decodes about `bytes` bytes. Large work runs on a blocking thread.
+/// Runs `work`, which encodes or decodes about `bytes` bytes. Above 32 KiB, it runs on a blocking thread.
 ///
 /// # Errors
 /// Fails with `internal` if the work panics on that thread, or if the process stops.
@@ -46,13 +46,14 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     let memory = RequestMemory::current();
     flamelake_runtime::spawn_blocking(move || memory.within(work))
         .await
-        .map_err(|error| StatusError::internal(format!("an answer could not be encoded: {error}")))
+        .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
 }
 
-/// Awaits a call of the protocol engine. After [`leave_async_thread`], its next step runs on a blocking thread.
+/// Awaits a call into the `connectrpc` library. After the handler has called [`leave_async_thread`], the next poll of the call runs on a
+/// blocking thread.
 ///
-/// The engine compresses an answer in the same step in which the handler returns it, and has no hook in between. Moving that whole step
-/// covers encoding and compression in every protocol.
+/// The library compresses a response in the same poll in which the handler returns it, and has no hook in between. Moving that whole poll
+/// to another thread covers encoding and compression in every protocol.
 pub(crate) async fn drive<F>(mut call: F) -> Result<F::Output, StatusError>
 where
     F: Future<Output: Send> + Send + Unpin + 'static,
@@ -99,7 +100,7 @@ pub async fn compress(request: Request, next: Next) -> Response {
 
 async fn gzip(response: Response) -> Result<Response, StatusError> {
     let failed =
-        |error: &dyn std::error::Error| StatusError::internal(format!("an answer could not be compressed: {error}"));
+        |error: &dyn std::error::Error| StatusError::internal(format!("internal error: the response could not be compressed: {error}"));
     let (mut parts, body) = response.into_parts();
     let plain = axum::body::to_bytes(body, usize::MAX).await.map_err(|error| failed(&error))?;
     let pack = move || {
@@ -113,8 +114,8 @@ async fn gzip(response: Response) -> Result<Response, StatusError> {
     Ok(Response::from_parts(parts, Body::from(packed)))
 }
 
-/// Whether the client accepts gzip. Grafana Pyroscope does not support `q` weights, but HTTP libraries send them, so `gzip;q=0` is treated
-/// as a refusal.
+/// Whether the client accepts gzip. `gzip;q=0` counts as a refusal. Grafana Pyroscope does not support such `q` weights, but HTTP libraries
+/// send them.
 pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split([',', ' '])).any(|offer| {

@@ -1,8 +1,8 @@
 //! Admission control for large request bodies. Without it, many simultaneous uploads could fill the memory with their first halves, and
 //! none could finish.
 //!
-//! A large body is not read until there is room for all of it beside the other large ones. Together they may reserve half of the request
-//! memory, so that a client that declares a length and never sends it cannot block small requests.
+//! A large body is not read until there is room for all of it beside the other large ones. Together they may reserve only half of the
+//! memory for requests. So a client that declares a length and never sends the body cannot block small requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Bodies below this size do not wait.
+/// Bodies below this size are read at once. Larger ones first wait until there is memory for their whole length.
 const LARGE_BYTES: usize = 1 << 20;
-/// How long a large body waits for its permit.
+/// How long a large request body waits for memory before the request is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The bytes that the large bodies of a port have reserved.
@@ -36,7 +36,8 @@ impl LargeBodies {
         Arc::new(Self { used: Mutex::new(0), max: requests_bytes_max / 2, released: Notify::new() })
     }
 
-    /// Returns the length if a body of that length needs a permit. A body of unknown length is read without one.
+    /// Returns the declared length if the body is so large that its memory must be reserved before it is read. A body of unknown length is
+    /// read without a reservation.
     pub(crate) fn large_length(length: Option<u64>) -> Option<usize> {
         length.and_then(|length| usize::try_from(length).ok()).filter(|length| *length >= LARGE_BYTES)
     }

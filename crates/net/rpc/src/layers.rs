@@ -1,5 +1,5 @@
-//! The middleware in front of every handler of a port. From outermost to innermost: the errors of OTLP, metrics, header checks, panic
-//! recovery and the guard.
+//! The middleware in front of every handler of a port. From outermost to innermost: the rewriting of OTLP errors, metrics, header checks,
+//! panic recovery and authentication.
 //!
 //! All of them form a single axum layer, because axum clones and boxes everything below a layer for each request.
 
@@ -46,7 +46,7 @@ impl Layers {
         if let Some(response) = browser::check_request(&self.hosts, &request) {
             return refuse(request, response).await;
         }
-        // See docs/compatibility/wire.md#headers.
+        // Refuse malformed client capabilities in the `Accept` header (docs/compatibility/wire.md#headers).
         if let Err(message) = Capabilities::from_headers(request.headers()) {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
@@ -56,7 +56,7 @@ impl Layers {
         };
         AssertUnwindSafe(guarded).catch_unwind().await.unwrap_or_else(|panic| {
             self.metrics.panics().inc();
-            error!(panic = connect::panic_text(&*panic), "handler panicked");
+            error!(panic = connect::panic_text(&*panic), "a request handler panicked, which is a bug; please report this");
             HttpError::from(connect::panicked()).into_response()
         })
     }

@@ -1,7 +1,7 @@
 //! The server's ports: Connect, gRPC, gRPC-Web and plain HTTP on one socket, with TLS, deadlines, limits and error mapping.
 //!
-//! This crate knows no messages and no roles: its users supply the handlers and paths. Only [`code`] decides how an error appears on the
-//! wire.
+//! This crate does not depend on specific RPC messages or server components: its users supply the handlers and paths. Only [`code`] decides
+//! how an error appears on the wire.
 
 pub mod code;
 mod accept;

@@ -81,7 +81,8 @@ fn is_grpc(response: &Response<Body>) -> bool {
     content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"))
 }
 
-/// Replaces the response with the memory error. The handler may have seen only a body that ended early, and not the real cause.
+/// Replaces the response with the error that explains why the request was refused memory. The handler may have seen only a body that ended
+/// early, and not the real cause.
 fn replace_with_memory_error(error: &StatusError, response: Response<Body>) -> Response<Body> {
     if !is_grpc(&response) {
         return HttpError::from(error.clone()).into_response();

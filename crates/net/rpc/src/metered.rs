@@ -1,34 +1,36 @@
-//! Charges a request for memory while its message is decoded. Two bytes of protobuf, or three of JSON, can become a struct of dozens of
-//! bytes.
+//! Counts memory against a request's limit while its message is decoded. Two bytes of protobuf, or three of JSON, can become a struct of
+//! dozens of bytes.
 //!
-//! This works for any message type. A protobuf decoder advances its buffer for each key, length and number, so the number of advances
-//! indicates how much it has built. For JSON, the characters that separate values are counted before parsing.
+//! This works for any message type. A protobuf decoder advances its input buffer for each key, length and number. So the number of
+//! `advance` calls indicates how much memory it has allocated. For JSON, the characters that separate values are counted before parsing.
 
 use bytes::{Buf, Bytes};
 use flamelake_model::StatusError;
 
 use crate::RequestMemory;
 
-/// The estimated memory per advance of the buffer, averaged over the elements that a message can repeat many times. The smallest element
-/// takes two advances, and lists grow by doubling.
+/// The estimated memory that the protobuf decoder allocates each time it advances its input buffer. It is an average over the elements that
+/// a message can repeat many times. The smallest element takes two advances, and lists grow by doubling.
 pub(crate) const STEP_BYTES: usize = 64;
-/// The number of advances between two charges.
+/// Memory is reserved each time the protobuf decoder has advanced its input buffer this many times.
 const STEPS_PER_CHARGE: usize = 1024;
-/// The maximum number of advances per message, regardless of the available memory. This is about a second of work.
+/// How many times the protobuf decoder may advance its input buffer for one message, regardless of the available memory. This is about a
+/// second of work.
 const STEPS_MAX: usize = 8 << 20;
 
 fn too_many(what: &str) -> StatusError {
     StatusError::resource_exhausted(format!("the message has more than {STEPS_MAX} {what}: send fewer at once"))
 }
 
-/// A buffer that charges the request as the decoder advances. It ends early if the request is refused more memory.
+/// An input buffer that reserves memory for the request as the protobuf decoder consumes it. It ends early if the request is refused more
+/// memory.
 struct MeteredBuffer<'a> {
     rest: Bytes,
     memory: &'a RequestMemory,
-    /// The advances that remain until the next charge.
+    /// How many more times the decoder may advance the buffer before memory is reserved again.
     steps_until_charge: usize,
     steps: usize,
-    /// The bytes consumed since the last charge. They are charged too, because the decoder copies strings.
+    /// The bytes consumed since memory was last reserved. They count as memory too, because the decoder copies strings.
     copied: usize,
     refused: Option<StatusError>,
 }
@@ -76,7 +78,7 @@ impl Buf for MeteredBuffer<'_> {
     }
 }
 
-/// Decodes a protobuf message and charges the request for its decoded size. `Bytes` fields are slices of `body`.
+/// Decodes a protobuf message and reserves its decoded size in `memory`. `Bytes` fields are slices of `body`.
 ///
 /// # Errors
 /// Fails with `invalid_argument` if the message is malformed, and with `resource_exhausted` or `unavailable` if it needs too much memory.
@@ -90,12 +92,12 @@ pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) 
     }
 }
 
-/// Charges the request for a JSON document before it is parsed, at `value_bytes` per value.
+/// Reserves the memory that parsing a JSON document will need, estimated at `value_bytes` per value.
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
 pub fn charge_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
-    // Strings are copied or decoded from base64, so charge the size of the body too. Separators inside strings are also counted below, but
+    // Strings are copied or decoded from base64, so reserve the size of the body too. Separators inside strings are also counted below, but
     // large strings contain few of them.
     memory.take(body.len())?;
     let mut steps = 0;

@@ -56,7 +56,8 @@ impl ServerMetrics {
         self
     }
 
-    /// Creates a memory pool for the requests of one or several ports. It grants nothing while the process is under `pressure`.
+    /// Creates a memory pool for the requests of one or several ports. The pool refuses all reservations while `pressure` reports that the
+    /// process is close to its memory limit.
     pub fn request_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestPool {
         self.values.request_memory_max.set(i64::try_from(bytes_max).unwrap_or(i64::MAX));
         RequestPool::new(bytes_max, pressure, self.values.request_memory.clone(), self.values.memory_refusals.clone())

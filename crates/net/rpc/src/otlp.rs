@@ -1,7 +1,7 @@
 //! Rewrites the errors of OTLP over HTTP as its specification requires (docs/compatibility/ingest.md#otlp-errors).
 //!
-//! It is the outermost layer, because the guard and the memory limits also refuse requests. The metrics therefore count the status that
-//! Connect would have used, as they do for gRPC.
+//! It is the outermost layer, because authentication and the memory limits also refuse requests. The metrics therefore count the status
+//! that Connect would have used, as they do for gRPC.
 
 use std::collections::HashSet;
 
@@ -75,8 +75,8 @@ impl OtlpContentType {
     }
 }
 
-/// Chooses the status so that a client repeats the request over HTTP exactly if it would over gRPC. Over HTTP, OTLP clients repeat 429, 502,
-/// 503 and 504.
+/// Chooses the HTTP status so that an OTLP client retries over HTTP in exactly the cases in which it would retry over gRPC. Over HTTP, OTLP
+/// clients retry on 429, 502, 503 and 504.
 fn http_status(usual: StatusCode, code: ErrorCode, has_retry_delay: bool) -> StatusCode {
     use ErrorCode::{Aborted, Canceled, DataLoss, DeadlineExceeded, OutOfRange, ResourceExhausted, Unavailable};
     let is_repeated = match code {

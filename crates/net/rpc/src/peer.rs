@@ -26,7 +26,7 @@ const PROTOCOL_OLDEST: u32 = 1;
 const PROTOCOL_HEADER: &str = "flamelake-protocol";
 
 flamelake_config::section! {
-    /// Calls between processes: for the members of a cluster.
+    /// Calls between processes: timeouts and limits for the calls within a cluster.
     pub struct PeerConfig {
         /// Timeout for connecting to another process.
         "rpc.connect-timeout" => pub connect_timeout: Duration = Duration::from_secs(2),
@@ -46,7 +46,7 @@ flamelake_config::section! {
         /// client can reach it.
         "rpc.allow-insecure" => pub allow_insecure: bool = false,
         nested {
-            /// TLS of these calls.
+            /// The TLS settings for calls between the processes of a cluster.
             pub tls: PeerTlsConfig,
         }
     }
@@ -99,7 +99,7 @@ impl Peers {
         Ok(pool.channels[index % pool.channels.len()].clone())
     }
 
-    /// Closes the channels to addresses that are no longer members.
+    /// Closes the channels to all addresses for which `is_member` returns false, because their processes have left the cluster.
     pub fn keep_only(&self, is_member: impl Fn(&str) -> bool) {
         self.channels.lock().retain(|address, _| is_member(address));
     }

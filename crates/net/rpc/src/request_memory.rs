@@ -34,7 +34,7 @@ impl RequestPool {
         Self(Arc::new(Pool { used: AtomicUsize::new(0), max, pressure, held, refused }))
     }
 
-    /// Opens the account of one request.
+    /// Creates the record of the memory that one request reserves from this pool.
     pub fn share(&self) -> RequestMemory {
         let share = Share {
             pool: self.clone(),
@@ -106,28 +106,28 @@ impl Drop for Share {
     }
 }
 
-/// The memory that one request holds. Clones share the account, and the memory is released when the last one is dropped.
+/// The memory that one request holds. Clones share the reservations, and the memory is released when the last one is dropped.
 #[derive(Clone, Debug)]
 pub struct RequestMemory(Option<Arc<Share>>);
 
 impl RequestMemory {
-    /// An account without a limit, for work that does not belong to a request.
+    /// Returns a value that grants every reservation, for code that does not run on behalf of a request.
     pub fn unbounded() -> Self {
         Self(None)
     }
 
-    /// Returns the account of the request that this task serves, or an unbounded one. Other threads and tasks do not inherit it, so pass it
-    /// to them.
+    /// Returns the memory reservations of the request that this task serves, or an unlimited value outside of a request. Other threads and
+    /// tasks do not inherit the value, so pass it to them.
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_else(|_| Self::unbounded())
     }
 
-    /// Makes this account the [`current`](Self::current) one while `future` runs.
+    /// Makes [`current`](Self::current) return this value while `future` runs.
     pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
-    /// Makes this account the [`current`](Self::current) one while `work` runs, for use on another thread.
+    /// Makes [`current`](Self::current) return this value while `work` runs. Use it to continue a request on another thread.
     pub fn within<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
@@ -141,7 +141,7 @@ impl RequestMemory {
         share.take(bytes).map_err(|refusal| share.refuse(refusal))
     }
 
-    /// Keeps a charge against the query memory budget until the request is answered.
+    /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
     pub fn hold(&self, charge: Charge) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
@@ -150,7 +150,7 @@ impl RequestMemory {
 
     /// Records that the request waited too long for memory that other requests hold, and returns the error.
     pub(crate) fn refuse(&self) -> StatusError {
-        let Some(share) = &self.0 else { return StatusError::unavailable("there is no memory for the request") };
+        let Some(share) = &self.0 else { return StatusError::unavailable("the server has no free memory for the request: send it again later") };
         share.refuse(Refusal::NoRoom { max: share.pool.max() })
     }
 

@@ -1,4 +1,5 @@
-//! Maps the paths of RPC methods to handlers. Each role fills its own router, and the port merges them.
+//! Maps the paths of RPC methods to handlers. Each server component, such as the distributor, fills its own router, and the port merges
+//! them.
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
@@ -88,7 +89,7 @@ impl RpcRouter {
         self.add(path, Route { handler: Some(erase(idempotent, handler)), idempotent, wants_tenant: true })
     }
 
-    /// Adds a query whose response is already encoded as protobuf.
+    /// Adds a query method whose handler returns encoded protobuf. `to_json` converts those bytes for clients that use JSON.
     pub fn unary_encoded<Req, F, Fut>(
         self,
         path: &'static str,
@@ -137,7 +138,8 @@ impl RpcRouter {
         self.add(path, Route { handler: Some(handler), idempotent: false, wants_tenant: true })
     }
 
-    /// Declares the paths of the public API, each with its `no side effects` flag. Those without a handler respond with `unimplemented`.
+    /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
+    /// handler responds with `unimplemented`.
     pub fn known_methods(mut self, methods: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
         for (path, idempotent) in methods {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });

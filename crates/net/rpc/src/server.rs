@@ -160,7 +160,7 @@ impl Server {
         let drained =
             tokio::time::timeout(self.config.drain_timeout, async { while connections.join_next().await.is_some() {} });
         if drained.await.is_err() {
-            warn!(address = %self.address, connections = connections.len(), "requests in flight were cut off at shutdown");
+            warn!(address = %self.address, connections = connections.len(), "requests in flight were cut off at shutdown, because they did not finish in time");
         }
     }
 
@@ -247,7 +247,7 @@ impl Server {
     }
 }
 
-/// The routes of a port, and the prefix under which they are also served.
+/// The routes of a port, and the URL path prefix under which they are also served.
 #[derive(Clone)]
 struct Site {
     routes: Router,
@@ -293,7 +293,7 @@ async fn serve(
     let memory = share.memory().clone();
     let (mut head, body) = request.into_parts();
     let body = BoundedBody::new(body, Arc::clone(&share), head.version, &head.headers);
-    // The `measure` layer reads `share` to find out whether reading the body failed.
+    // The metrics middleware (`measure`) reads this extension to find out whether reading the body failed.
     head.extensions.insert(share);
     if let Some(uri) = collapse_slashes(&head.uri) {
         head.uri = uri;

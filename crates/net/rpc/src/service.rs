@@ -42,7 +42,8 @@ async fn post(engine: Engine, otlp: bool, mut request: Request<Body>) -> Respons
         let accept_post = (HeaderName::from_static("accept-post"), ACCEPT_POST);
         return refuse(request, (StatusCode::UNSUPPORTED_MEDIA_TYPE, [accept_post]).into_response()).await;
     };
-    // Clients spell content types in several ways. The engine gets the spelling that it knows, and the response gets the canonical one.
+    // Clients spell content types in several ways. The engine (the `connectrpc` library) gets the spelling that it knows, and the response
+    // gets the canonical one.
     let canonical = HeaderValue::from_static(content_type.canonical);
     request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type.engine));
     match content_type.protocol {
@@ -75,8 +76,8 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
     if let Some(code) = outcome.code().or_else(|| grpc_status(response.headers())) {
         response.extensions_mut().insert(code);
     }
-    // The engine repeats the status of the trailers in the headers, but without its details. Clients such as tonic would stop reading there,
-    // and miss the `RetryInfo`.
+    // The `connectrpc` library copies the gRPC status from the trailers into the headers, but without its details. Clients such as tonic
+    // would take the status from the headers, and miss the `RetryInfo` in the trailers.
     if otlp && outcome.code().is_some() {
         response.headers_mut().remove("grpc-status");
         response.headers_mut().remove("grpc-message");
@@ -84,7 +85,7 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
     response
 }
 
-/// Returns the code of an error that the engine produced without calling a handler.
+/// Returns the code of an error that the engine (the `connectrpc` library) produced without calling a handler.
 fn grpc_status(headers: &HeaderMap) -> Option<ErrorCode> {
     crate::code::from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
 }
@@ -95,7 +96,7 @@ fn check_connect_headers(headers: &mut HeaderMap) -> Result<(), HttpError> {
     let gzip_request = check_encoding(headers)?;
     // Without `Accept-Encoding`, assume that the client accepts the encoding that it sent.
     let gzip_reply = if headers.contains_key(header::ACCEPT_ENCODING) { accepts_gzip(headers) } else { gzip_request };
-    // The engine negotiates by other rules, so offer it only the chosen encoding.
+    // The `connectrpc` library would choose the response encoding by different rules, so offer it only the encoding chosen here.
     headers.insert(header::ACCEPT_ENCODING, HeaderValue::from_static(if gzip_reply { "gzip" } else { "identity" }));
     Ok(())
 }
@@ -126,7 +127,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
     }
 }
 
-/// Rewrites `Content-Encoding` to the name that the engine knows. Returns whether it is gzip.
+/// Rewrites `Content-Encoding` to the name that the engine (the `connectrpc` library) knows. Returns whether it is gzip.
 fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
     let encoding = ContentEncoding::from_headers(headers)?;
     headers.remove(header::CONTENT_ENCODING);

@@ -1,6 +1,7 @@
 //! Gzip framing without compression, for small responses such as the one to each push.
 //!
-//! They fit into one packet anyway, and the compression libraries initialise their tables for each message, even at level 0.
+//! Such responses fit into one packet anyway. A compression library would waste time initialising its tables for each message, even at
+//! level 0.
 
 use bytes::Bytes;
 use flate2::Crc;

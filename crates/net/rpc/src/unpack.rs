@@ -1,4 +1,4 @@
-//! Decompresses a gzip message, and charges the request for the memory before allocating it.
+//! Decompresses a gzip message. The memory for the output is counted against the request's limit before it is allocated.
 
 use std::io::Read;
 
@@ -13,16 +13,17 @@ const FIRST_BYTES: usize = 64 << 10;
 /// The maximum compression ratio of deflate.
 const RATIO_MAX: usize = 1032;
 
-/// Decompresses gzip with one or several members to at most `max` bytes, and charges the request for them.
+/// Decompresses one or several concatenated gzip streams to at most `max` bytes, and reserves the output's size in `memory`.
 ///
 /// # Errors
-/// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is damaged.
+/// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is
+/// damaged.
 pub fn gunzip(packed: &[u8], max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
     unpack(MultiGzDecoder::new(packed), gzip_size(packed), max, memory)
 }
 
-/// Returns the size in the gzip trailer. It covers only the last member, which is nearly always the only one, and it can be wrong, so it is
-/// only a hint.
+/// Returns the uncompressed size that the gzip trailer states. It is only a hint, because it can be wrong. With concatenated gzip streams,
+/// which are rare, it covers only the last one.
 fn gzip_size(packed: &[u8]) -> Option<usize> {
     // If the input is not gzip at all, the decoder reports that later.
     packed.starts_with(&[0x1f, 0x8b]).then_some(())?;

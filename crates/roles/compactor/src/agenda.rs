@@ -1,7 +1,7 @@
-//! The compactor's schedule: a summary of each owned tenant's catalog, and when its next work is due
+//! The compactor's schedule: a summary of the catalog of each tenant that this process is responsible for, and when its next work is due
 //! (docs/design/catalog.md#when-work-is-due).
 //!
-//! The agenda only postpones work. For a tenant without an entry, all work is due at once, so losing the agenda is harmless.
+//! The schedule only postpones work. For a tenant without an entry, all work is due at once, so losing the schedule is harmless.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,20 +12,21 @@ use parking_lot::Mutex;
 
 use crate::CompactorConfig;
 
-/// Upper limit for the length of a step. Idle tenants are checked less and less often, with pauses that are counted in steps. A step is
-/// normally the configured interval; the limit keeps a long interval from causing pauses of weeks.
+/// Upper limit for the unit of time (a *step*) in which the pauses between checks of an idle tenant are counted. A step is normally the
+/// configured interval. Pauses grow to dozens of steps, so without the limit a long interval would cause pauses of weeks.
 const POLL_STEP_MAX: Duration = Duration::from_secs(60);
 const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
-/// Length, in steps, of the first pause after a check that found nothing to do. Each further pause is twice as long.
+/// The first pause after a check that found nothing to do, as a multiple of the interval between rounds. Each further pause is twice as
+/// long.
 const PAUSE_FIRST: u32 = 8;
 const POLL_PAUSE_MAX: u32 = 16;
-/// The longest pause between polls of an empty catalog, in steps. The pause is less than half of the default `catalog.delete-delay`, after
-/// which a cached catalog would have to be read again from its checkpoint.
+/// The longest pause between polls of an empty catalog, as a multiple of the polling interval. It is less than half of the default
+/// `catalog.delete-delay`. After that delay, a cached catalog would have to be read again from its checkpoint.
 const EMPTY_POLL_PAUSE_MAX: u32 = 56;
-/// The longest pause between two cleanups, in steps. With the default interval, it is a day.
+/// The longest pause between two cleanups of a tenant, as a multiple of the cleanup interval. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
 const EMPTY_CLEANUP_PAUSE_MAX: u32 = 7 * CLEANUP_PAUSE_MAX;
-/// The pause between two checks that a catalog still exists, in steps.
+/// The pause between two checks that a catalog still exists, as a multiple of the interval between rounds.
 const EXISTENCE_PAUSE: u32 = 4;
 
 /// A summary of a tenant's catalog, with the values that decide when work is due. The full state stays in the catalog's bounded cache.
@@ -37,7 +38,7 @@ pub(crate) struct CatalogSummary {
     pub(crate) bytes: u64,
     /// The XOR of the ids of the live blocks. Ids are random, so different sets of blocks have different digests.
     pub(crate) digest: u128,
-    /// The number of live blocks of levels 0, 1, and 2 or higher.
+    /// The number of live blocks by merge level: level 0 (newly flushed), level 1, and level 2 or higher.
     pub(crate) levels: [i64; 3],
     /// The time of the newest row in the block that expires first.
     pub(crate) oldest_ns: Option<i64>,
@@ -45,7 +46,7 @@ pub(crate) struct CatalogSummary {
     pub(crate) oldest_single_ns: Option<i64>,
     /// When the files of a removed block can be destroyed, in Unix milliseconds.
     pub(crate) destruction_ms: Option<i64>,
-    /// Whether a delete has recently replaced a block.
+    /// Whether a delete request has recently rewritten one of the tenant's blocks.
     pub(crate) has_deleted: bool,
     /// Whether an ingester has announced rows that are not in blocks yet, so that new blocks are to be expected.
     has_marks: bool,
@@ -76,8 +77,8 @@ impl CatalogSummary {
     }
 }
 
-/// The schedule of one recurring job: when it last ran (monotonic clock), and how many steps to pause afterwards. The default value is due
-/// at once.
+/// The schedule of one recurring job: when it last ran (monotonic clock), and for how many intervals to pause afterwards. The default value
+/// is due at once.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
     done_at: Duration,
@@ -101,13 +102,13 @@ struct Entry {
     poll: Pace,
     /// The last catalog version that had nothing to merge, and the Unix time in nanoseconds until which that remains true.
     merged: Option<(u64, i64)>,
-    /// The retention periods that the last plan used, for single profiles and for hourly sums.
+    /// The retention periods that the last merge plan used, for single profiles and for hourly sums.
     retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
     is_retention_idle: bool,
-    /// The digest of the blocks that this process last published in the list of live blocks for SQL engines.
+    /// The digest (XOR of the ids) of the blocks that this process last wrote into the list of live blocks for SQL engines.
     published: Option<u128>,
-    /// The version of the last checkpoint that this process wrote.
+    /// The catalog version of the last checkpoint (a full copy of the catalog's state) that this process wrote.
     checkpointed: u64,
     swept_version: u64,
     sweep: Pace,
@@ -122,7 +123,7 @@ impl Entry {
     }
 }
 
-/// The schedule of all owned tenants. Every `now` is a time on the monotonic clock.
+/// The schedule of all tenants that this compactor is responsible for. Every `now` is a time on the monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Agenda {
     poll_step: Duration,
@@ -151,7 +152,7 @@ impl Agenda {
         change(self.entries.lock().entry(self.lives.current(tenant)).or_default());
     }
 
-    /// Removes the entries of tenants that `is_kept` rejects or that have been removed (their life has ended), and returns those tenants.
+    /// Removes the entries of tenants that `is_kept` rejects or that have been erased, and returns those tenants.
     pub(crate) fn retain(&self, is_kept: impl Fn(&TenantId) -> bool) -> Vec<TenantId> {
         let is_gone = |life: &TenantLife| !is_kept(&life.tenant) || !self.is_current(life);
         self.entries.lock().extract_if(.., |life, _| is_gone(life)).map(|(life, _)| life.tenant).collect()
@@ -165,7 +166,7 @@ impl Agenda {
         self.get(tenant).facts
     }
 
-    /// The number of live blocks of all tenants, by level.
+    /// The number of live blocks of all tenants, by merge level (0, 1, and 2 or higher).
     pub(crate) fn levels(&self) -> [i64; 3] {
         let entries = self.entries.lock();
         let all_facts = entries.values().filter_map(|entry| entry.facts);
@@ -199,8 +200,8 @@ impl Agenda {
         }
     }
 
-    /// Plans the tenant again if its retention has changed. Blocks of a whole week are cut into days before they expire, so the plan
-    /// depends on the retention.
+    /// Makes the tenant's merges due for planning again if its retention has changed. Blocks of a whole week are cut into days before they
+    /// expire, so the plan depends on the retention.
     pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: [Option<i64>; 2]) {
         self.change(tenant, |entry| {
             if std::mem::replace(&mut entry.retention_ns, retention_ns) != retention_ns {
@@ -213,12 +214,12 @@ impl Agenda {
         self.get(tenant).merged.is_none_or(|(merged, until_ns)| merged != version || now_ns >= until_ns)
     }
 
-    /// Records that `version` has nothing to merge before the Unix time `until_ns`.
+    /// Records that version `version` of the tenant's catalog has no blocks to merge before the Unix time `until_ns`.
     pub(crate) fn record_nothing_to_merge(&self, tenant: &TenantId, version: u64, until_ns: i64) {
         self.change(tenant, |entry| entry.merged = Some((version, until_ns)));
     }
 
-    /// Whether the published list of live blocks for SQL engines is known to contain the blocks with this digest.
+    /// Whether the published list of live blocks for SQL engines is known to contain the blocks with this digest (the XOR of their ids).
     pub(crate) fn is_published(&self, tenant: &TenantId, digest: u128) -> bool {
         self.get(tenant).published == Some(digest)
     }
@@ -227,7 +228,7 @@ impl Agenda {
         self.change(tenant, |entry| entry.published = digest);
     }
 
-    /// The number of commits up to `version` since this process last wrote a checkpoint.
+    /// The number of catalog commits up to `version` since this process last wrote a checkpoint (a full copy of the catalog's state).
     pub(crate) fn commits_since_checkpoint(&self, tenant: &TenantId, version: u64) -> u64 {
         version.saturating_sub(self.get(tenant).checkpointed)
     }
@@ -236,7 +237,7 @@ impl Agenda {
         self.change(tenant, |entry| entry.checkpointed = version);
     }
 
-    /// Whether the last retention check found no block of the tenant that is waiting out a grace period.
+    /// Whether the last retention check found that no expired block of the tenant is waiting for the end of its grace period.
     pub(crate) fn is_retention_idle(&self, tenant: &TenantId) -> bool {
         self.get(tenant).is_retention_idle
     }
@@ -249,7 +250,7 @@ impl Agenda {
         let Entry { facts: Some(facts), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
             return true;
         };
-        // A catalog that has changed since the last sweep may have new garbage, so a long pause is cut short.
+        // If the catalog has changed since unused files were last deleted, there may be new unused files. So shorten a long pause.
         let steps = if facts.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
         has_pending_deletes
             || facts.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)
@@ -261,7 +262,7 @@ impl Agenda {
         self.change(tenant, |entry| entry.sweep = Pace::default());
     }
 
-    /// Records a successful sweep that left the catalog at `version`.
+    /// Records that the tenant's unused files were deleted successfully, and that the catalog had `version` afterwards.
     pub(crate) fn record_sweep(&self, tenant: &TenantId, version: u64, now: Duration) {
         self.change(tenant, |entry| {
             let is_unchanged = std::mem::replace(&mut entry.swept_version, version) == version;
@@ -289,7 +290,8 @@ impl Agenda {
             || entry.deletes.is_due(now, self.cleanup_step)
     }
 
-    /// Records that the tenant has an unfinished delete. Until the delete is done, every round works on it and sweeps the tenant.
+    /// Records that the tenant has an unfinished delete. Until the delete is done, every round continues the delete and removes the
+    /// tenant's unused files.
     pub(crate) fn record_pending_delete(&self, tenant: &TenantId) {
         self.change(tenant, |entry| entry.has_pending_deletes = true);
     }

@@ -1,7 +1,8 @@
 //! Compacts a tenant's blocks: plans, merges, uploads and commits until nothing is left to merge.
 //!
-//! This module deletes no files. A merge that stops before its commit leaves files that no catalog refers to, and the sweeper removes them.
-//! The commit replaces the sources with the result atomically, or changes nothing if a conflicting commit came first.
+//! This module deletes no files. A merge that stops before its commit leaves files that no catalog refers to, and the sweeper (the task
+//! that deletes unused files) removes them. The commit replaces the sources with the result atomically, or changes nothing if a conflicting
+//! commit came first.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ const LOST_RACES_MAX: usize = 3;
 /// A merge counts as small if the total size of its source blocks is at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
 
-/// The result of a tenant's turn at merging.
+/// The result of the time slot in which one tenant's blocks were merged.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turn {
     merges: usize,
@@ -53,7 +54,7 @@ impl Compactor {
         let mut turn = Turn::default();
         let mut lost = 0;
         let mut permits_min = 1;
-        // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
+        // Merge only while there is disk space, because the merged block needs space beside its source blocks until those are deleted.
         while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
             let state = self.deps.catalog.load_without_listing(tenant).await?;
@@ -70,15 +71,16 @@ impl Compactor {
                 turn.is_cut_short = true;
                 break;
             }
-            // Acquire the permits before reading the deletes, because this can block for long. A delete relies on this order: a merge that
-            // has not seen the delete must already have chosen the id of its result, so that the delete can wait for that block.
+            // Wait for a merge slot before reading the pending deletes, because the wait can be long. Deletes rely on the next steps being
+            // quick. A merge that has not seen a delete must already have chosen the id of its result block, so that the delete can wait
+            // for that block.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
             if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
                 break;
             }
-            // Read the deletes after the catalog state, not before. This order guarantees that blocks written before a delete's fence (its
-            // position in the log) are never merged with blocks written after it.
+            // Read the pending deletes after the catalog state, not before. A delete applies only to rows that were pushed before it. This
+            // order guarantees that blocks from before a delete are never merged with blocks from after it.
             let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
             let task = if apart.is_empty() {
                 Some(first)
@@ -87,7 +89,8 @@ impl Compactor {
                 self.pick_own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
             };
             let Some(task) = task else { break };
-            // The new plan may have a larger job than the permits allow. Start over, and acquire the permits for a large one.
+            // The new plan may have a larger merge than the acquired semaphore permits allow. Start over, and acquire the permits for a
+            // large merge.
             if self.permits_for(&state, &task.job) > permits {
                 permits_min = SMALL_MERGES;
                 continue;
@@ -113,7 +116,8 @@ impl Compactor {
         }
     }
 
-    /// Whether all members of the cluster can read blocks of version 3, which may be cut by time or hold hourly sums.
+    /// Whether all processes of the cluster can read block format 3. That format is needed to divide blocks by time and to store hourly
+    /// sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
         state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS
     }
@@ -131,7 +135,7 @@ impl Compactor {
         tasks
     }
 
-    /// Plans by the rules of the catalog's format. Hourly sums are merged only with each other.
+    /// Plans merges by the rules for the catalog's format version. Blocks of hourly sums are merged only with each other.
     fn plan_by_format(
         &self,
         tenant: &TenantId,
@@ -161,7 +165,8 @@ impl Compactor {
         [of_singles, to_sum, of_sums].concat()
     }
 
-    /// Records the catalog state of an owned tenant in the agenda. If the plan is empty, also records when merging can next become due.
+    /// Records the tenant's catalog state in the compactor's schedule, if this process is responsible for the tenant. If there is nothing
+    /// to merge, also records when merging can next become due.
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
             let until_ns = |is_hourly: bool| {
@@ -191,8 +196,8 @@ impl Compactor {
         self.run_task(tenant, state, &Task::from(job.clone())).await
     }
 
-    /// Runs a merge whose rows may be divided among several result blocks, by shard or by time. A single commit adds all results. Returns
-    /// `false` if another commit has already removed one of the source blocks.
+    /// Runs a merge whose rows may be divided among several result blocks, by shard (a subset of the tenant's services) or by time. A
+    /// single commit adds all results. Returns `false` if another commit has already removed one of the source blocks.
     #[boxed]
     pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
         self.replace_blocks(tenant, state, task, RemovalReason::Merged).await
@@ -209,7 +214,7 @@ impl Compactor {
         let job = &task.job;
         let started = self.deps.clock.monotonic();
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        // The task writes one block for each combination of period and shard.
+        // The task writes one block for each combination of a time period and a shard (a subset of the tenant's services).
         let result_count = (task.cuts.len() + 1) << task.split_bits;
         let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
@@ -237,7 +242,7 @@ impl Compactor {
                 info!(%tenant, block = %id, %why, "the merged block was discarded, because a concurrent commit changed its source blocks");
                 return Ok(false);
             }
-            // This outcome is not expected here: it is only returned for commits that move a log watermark, which merges never do.
+            // This outcome is not expected here. Only a commit that adds rows from a write-ahead log can get it, and merges never do that.
             CommitOutcome::Rebuild { .. } => return Ok(false),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
@@ -266,7 +271,7 @@ impl Compactor {
             // The plan was outdated: another process has already merged the missing block, and its files have been deleted.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
-            // No single source is to blame, so all blocks of the job are excluded.
+            // The error cannot be attributed to one source block, so all blocks of the job are excluded from merging.
             (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
             (MergeError::Hourly(SourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
@@ -276,7 +281,7 @@ impl Compactor {
         }
         self.metrics.merge_failures_total.inc();
         for block in &excluded {
-            error!(%tenant, %block, error = &failed as &dyn std::error::Error, "block excluded: it is not merged until the compactor restarts");
+            error!(%tenant, %block, error = &failed as &dyn std::error::Error, "block excluded from merging after an error that a retry would repeat: it is not merged until the compactor restarts");
         }
         self.excluded.lock().entry(tenant.clone()).or_default().extend(excluded);
         Ok(())
@@ -290,7 +295,7 @@ impl Compactor {
         excluded.clone()
     }
 
-    /// Runs one round of merges for all owned tenants. A tenant that fails is retried in the next round.
+    /// Runs one round of merges for all tenants that this compactor is responsible for. A tenant that fails is retried in the next round.
     #[boxed]
     pub async fn compact_all(&self) {
         self.merge_round().await;
@@ -331,7 +336,7 @@ impl Compactor {
         has_backlog.load(Ordering::Relaxed)
     }
 
-    /// Returns the tenants that this process owns, plus the tenants whose owner has asked the other compactors to help with merging.
+    /// Returns the tenants that this process is responsible for, plus the large tenants whose merges are shared among all compactors.
     async fn tenants_to_merge(&self) -> Result<BTreeSet<TenantId>, CatalogError> {
         let shared = self.list_shared_tenants().await?;
         Ok(self.owned_tenants().await?.into_iter().chain(shared).collect())
@@ -349,8 +354,8 @@ impl Compactor {
         }
         self.agenda
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
-        // Always plan for shared tenants and for tenants with blocks due to become hourly sums. The agenda tracks neither the progress of
-        // other compactors nor the grace periods.
+        // Always plan for tenants whose merges are shared among compactors, and for tenants with blocks that are due to become hourly sums.
+        // The schedule cannot tell when these are due, because it tracks neither other compactors nor grace periods.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
@@ -358,7 +363,8 @@ impl Compactor {
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
         let facts = self.agenda.facts(tenant).unwrap_or(facts);
         self.publish_live_blocks(tenant, &facts).await;
-        // Ingesters leave the checkpoints of a large catalog to the compactor, because writing one would delay a flush.
+        // Write a checkpoint (a full copy of the catalog's state) if one is due. For a large catalog, ingesters leave this to the
+        // compactor, because it would delay their flushes.
         let blocks = facts.levels.iter().sum::<i64>() as usize;
         let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {

@@ -21,20 +21,21 @@ flamelake_config::section! {
         /// Number of tenants whose blocks are merged at the same time. Raise it if merging falls behind and CPU and memory are free: each
         /// merge can use `compactor.memory-bytes-max`. Four very small merges count as one.
         "compactor.compaction-concurrency" => pub compaction_concurrency: usize = 1,
-        /// Maximum number of blocks in one merge. As soon as a window has this many new blocks, they are merged without waiting for its
-        /// end.
+        /// Maximum number of blocks in one merge. As soon as a time window (`compactor.first-window`) has this many new blocks, they are
+        /// merged without waiting for its end.
         "compactor.blocks-per-merge-max" => pub blocks_per_merge_max: usize = 16,
-        /// Length of the windows in which new blocks are merged (level 1).
+        /// Length of the time windows for the first merge (level 1). New blocks from the same window are merged together.
         "compactor.first-window" => pub first_window: Duration = Duration::from_secs(2 * 3600),
-        /// Length of the windows in which merged blocks are merged again (level 2).
+        /// Length of the time windows for the second merge (level 2). Blocks from the same window are merged again into larger ones.
         "compactor.second-window" => pub second_window: Duration = Duration::from_secs(24 * 3600),
-        /// How long after its end a window counts as complete. Profiles that arrive later are merged separately.
+        /// How long after its end a merge window counts as complete. Profiles that arrive later are merged separately.
         "compactor.window-grace" => pub window_grace: Duration = Duration::from_secs(30 * 60),
         /// Memory budget of one merge. One eighth buffers rows; the rest holds the profile index and the symbols of a service. Blocks whose
-        /// combined size exceeds a quarter of this budget are not merged, nor are those with more than one partition per 4 KiB of it.
+        /// combined size exceeds a quarter of this budget are not merged. Nor are blocks with more than one partition (the data of one
+        /// service in one block) per 4 KiB of the budget.
         "compactor.memory-bytes-max" => pub memory_bytes_max: ByteSize = ByteSize(1 << 30),
-        /// Maximum number of services in a merged block. A window with more is divided into shards of about a quarter of this number. A
-        /// window that is too large for one merge is divided too.
+        /// Maximum number of services in a merged block. If a merge window has more, its services are divided among several blocks
+        /// (shards), each with about a quarter of this number. A window that is too large for one merge is divided too.
         "compactor.block-services-max" => pub block_services_max: usize = 1024,
         /// Maximum number of unfinished deletes per tenant. Above it, new deletes are refused.
         "compactor.deletes-pending-max" => pub deletes_pending_max: usize = 100,
@@ -59,7 +60,7 @@ impl CompactorConfig {
             .min(tokio::sync::Semaphore::MAX_PERMITS)
     }
 
-    /// Maximum size of the rows that a merge holds in memory. A service with more rows is read in several slices.
+    /// Maximum size of the rows that a merge holds in memory. A service with more rows is read in several parts.
     pub(crate) fn rows_bytes_max(&self) -> u64 {
         self.memory_bytes_max.0 / 8
     }

@@ -47,15 +47,15 @@ impl Compactor {
         folder.put_new(&Request::new(id, self.now_ms(), request.selector.clone(), &request.predicate)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
-        // The delete is durable from here on. If one of the next two steps fails, a later round still completes the delete, so failures are
-        // only logged.
+        // The delete is durable from here on. If one of the next two steps fails, a later round of the compactor still completes the
+        // delete, so failures are only logged.
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "cannot store the marker of the pending delete; the delete may complete later than usual");
         }
         if let Err(error) = self.fence(tenant, &folder).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete cannot start until all ingesters have flushed; this will be retried");
         }
-        // Start the work in this process at once, without waiting for the next round of the tenant's owner.
+        // Start the delete in this process at once, without waiting for the next round of the compactor that is responsible for the tenant.
         self.new_delete_tenants.lock().insert(tenant.clone());
         self.delete_accepted.notify_one();
         self.read_status(&folder).await?.ok_or_else(|| folder.damaged("request.json", "the object is missing"))
@@ -115,7 +115,8 @@ impl Compactor {
             Some(rewritten) => rewritten,
             None => self.rewrite_blocks(tenant, &folder, &fence, &predicate).await?,
         };
-        // A repair or a restore may have made an old block live again since the rewrite. Check such blocks before the receipt is written.
+        // A catalog repair or a restored backup may have brought an old block back since the matching rows were removed. Check such blocks
+        // before the delete is reported as done.
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
         for data in &self.derived {
@@ -135,7 +136,7 @@ impl Compactor {
     }
 
     /// Returns the blocks that must not be merged while deletes are pending. Call this function after `state` was loaded. Returns `None` if
-    /// a delete has no fence yet; no block of the tenant may be merged then.
+    /// a delete does not yet know the log positions up to which it applies (its fence). No block of the tenant may be merged then.
     pub(crate) async fn blocks_held_by_deletes(
         &self,
         tenant: &TenantId,
@@ -160,7 +161,8 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Advances the deletes that this process has just accepted. If `all` is true, also advances the pending deletes of all owned tenants.
+    /// Advances the deletes that this process has just accepted. If `all` is true, also advances the pending deletes of all tenants that
+    /// this compactor is responsible for.
     #[boxed]
     pub async fn delete_round(&self, all: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
@@ -184,7 +186,8 @@ impl Compactor {
             match self.work_on_deletes(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
-                    // The tenant has no pending delete now, and the notices were listed earlier, so all of them belong to finished deletes.
+                    // Remove the marker objects that announce this tenant's deletes. They were listed earlier, and no delete is pending
+                    // now, so all of them belong to finished deletes.
                     if let Err(error) = self.deps.bucket.delete_all(&notices.remove(tenant).unwrap_or_default()).await {
                         info!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the markers of finished deletes; this will be retried");
                     }
@@ -202,8 +205,8 @@ impl Compactor {
         }
     }
 
-    /// Returns the owned tenants that have unfinished deletes. It checks only the tenants whose check is due, but also finds deletes whose
-    /// notice was never stored.
+    /// Returns the tenants of this compactor that have unfinished deletes. It checks only the tenants whose periodic check is due. This
+    /// also finds deletes whose marker object was never stored.
     async fn tenants_with_deletes(&self) -> Vec<TenantId> {
         let mut owned = self.owned_tenants().await.unwrap_or_else(|error| {
             self.metrics.delete_failures_total.inc();

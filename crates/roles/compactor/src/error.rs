@@ -21,8 +21,8 @@ pub enum MergeError {
         #[source]
         source: ReadError,
     },
-    /// The hourly sums cannot be planned, because the query for the push times in the source block failed.
-    #[error("cannot plan the hourly sums of the block")]
+    /// A block cannot be converted into hourly sums, because the query for the times at which its profiles were pushed failed.
+    #[error("cannot determine how to add up the profiles of a block into hourly sums")]
     Hourly(#[from] SourceError),
     /// The merged block cannot be encoded.
     #[error("cannot write the merged block")]
@@ -40,10 +40,11 @@ pub enum MergeError {
     #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
-    #[error("cannot read the pending deletes")]
+    #[error("cannot read the pending delete requests, which decide which blocks may be merged")]
     Deletes(#[source] Box<DeleteError>),
-    /// The source blocks belong to different shards, or only some of them hold hourly sums, so one block cannot represent them.
-    #[error("blocks of different shards, or with and without hourly sums, cannot be merged")]
+    /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
+    /// cannot represent them.
+    #[error("cannot merge blocks that cover different subsets of services (shards), or that mix hourly sums and single profiles")]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
     #[error("the block writer panicked or was stopped")]
@@ -65,7 +66,7 @@ impl MergeError {
         }
     }
 
-    /// The block that has a missing file. Either another process has merged the block and it was swept, or the file is lost.
+    /// The block that has a missing file. Either another process has merged the block and deleted its files, or the file is lost.
     pub(crate) fn missing_block(&self) -> Option<Ulid> {
         match self {
             Self::Read { block, source: ReadError::Storage { source: StorageError::NotFound { .. }, .. } } => {
@@ -104,8 +105,8 @@ pub enum DeleteError {
         /// The ingester's error.
         error: StatusError,
     },
-    /// Data that was derived from the rows, such as findings, cannot be removed.
-    #[error("cannot remove the findings of the deleted profiles: {0}")]
+    /// Data that was derived from the rows, such as findings (automatically detected problems), cannot be removed.
+    #[error("cannot remove data that was derived from the deleted profiles, such as findings: {0}")]
     Derived(StatusError),
     /// A block cannot be rewritten.
     #[error("cannot rewrite a block without the deleted rows")]

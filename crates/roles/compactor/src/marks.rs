@@ -12,8 +12,8 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Closes the tenant's leftover marks. Returns `true` if the mark that a catalog repair created had to stay open, so that the next
-    /// round must try again.
+    /// Closes the tenant's leftover marks (the catalog entries that direct queries to an ingester). A catalog repair creates a mark that
+    /// directs queries to all ingesters. Returns `true` if that mark had to stay open, so that the next round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -25,8 +25,9 @@ impl Compactor {
         for mark in &state.marks {
             match mark.ingester() {
                 Some(name) if members.iter().any(|member| member.name == name) => {}
-                // The ingester has left. Marks exist only for logs in the bucket, and a log is deleted only after its rows are in blocks,
-                // so an empty folder means that the mark can be closed.
+                // The ingester has left the cluster. Its mark (the catalog entry that directs queries to it) can be closed if its log
+                // folder in the bucket is empty. Only logs in the bucket have marks, and a log is deleted only after its rows are in
+                // blocks.
                 Some(name) if self.deps.bucket.list(&format!("log/{name}/")).await?.is_empty() => {
                     close.push(mark.clone())
                 }
@@ -42,7 +43,8 @@ impl Compactor {
         Ok(is_unfinished)
     }
 
-    /// Makes every ingester flush the tenant and reopen the marks that were lost. Returns whether all ingesters succeeded.
+    /// Makes every ingester flush the tenant and reopen the marks (the catalog entries that direct queries to an ingester) that were lost.
+    /// Returns whether all ingesters succeeded.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
@@ -50,7 +52,8 @@ impl Compactor {
         if let Some((ingester, error)) = &failed {
             warn!(%tenant, ingester, %error, "an ingester failed to flush after a catalog repair; the tenant's queries go to all ingesters until a retry succeeds");
         }
-        // An empty list means that this process has not read the ring yet, so it proves nothing.
+        // An empty list of ingesters means that this process has not read the cluster's member list yet. It does not show that all
+        // ingesters have flushed.
         failed.is_none() && !members.is_empty()
     }
 }

@@ -1,4 +1,5 @@
-//! Merges blocks of one shard into one block, or divides their rows among smaller shards or by time, a partition at a time.
+//! Merges blocks into one block, or divides their rows among several blocks, by service or by time. All source blocks belong to one shard
+//! (a subset of the tenant's services). The merge processes one partition (the data of one service) at a time.
 //!
 //! At any moment, memory holds:
 //!
@@ -50,9 +51,10 @@ const SAMPLE_BYTES: u64 = 24;
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
 /// Prefetched data may use `1 / AHEAD_SHARE` of the memory limit for rows.
 const AHEAD_SHARE: u64 = 4;
-/// The block writer buffers some data until a partition ends. That data may use this many times the memory limit for rows.
+/// The block writer buffers some data until it has written all rows of a service's partition. That data may use this many times the merge's
+/// memory limit for rows.
 const JOINED_FACTOR: u64 = 3;
-/// Maximum number of sources that are opened at the same time.
+/// Maximum number of source blocks that are opened at the same time.
 const OPENS_AT_ONCE: usize = 16;
 /// The memory per buffered profile.
 const PROFILE_BYTES: u64 = 80;
@@ -84,20 +86,20 @@ impl MergedBlock {
 pub(crate) struct MergeCounts {
     pub(crate) profiles: u64,
     pub(crate) samples: u64,
-    /// Profiles that were dropped because an earlier source has them too.
+    /// Profiles that were dropped because an earlier source block has them too.
     pub(crate) duplicates: u64,
     /// Profiles that were dropped by a delete. `deleted_samples` counts their samples.
     pub(crate) deleted_profiles: u64,
     pub(crate) deleted_samples: u64,
 }
 
-/// One partition of one source block of a merge.
+/// The data of one service (a partition) in one source block of a merge.
 #[derive(Debug)]
 struct Input {
     /// The index of the source block in the list of readers.
     source: usize,
     part: u16,
-    /// Maps the partition's stack ids to ids in the merged symbols. `None` if the ids are unchanged.
+    /// Maps this source partition's stack ids to the ids in the merged symbol table. `None` if the ids are unchanged.
     stacks: Option<Vec<u32>>,
     /// The memory per buffered sample of this partition.
     sample_bytes: u64,
@@ -114,7 +116,7 @@ impl Input {
 #[derive(Clone, Debug, Default)]
 struct MergedSeries {
     labels: Labels,
-    /// The sources of the series' rows, as pairs of an input index and the series id in that input.
+    /// Where the series' rows come from. Each pair has the index of a source partition, and the series' id in that partition.
     from: Vec<(usize, u32)>,
     bytes: u64,
     profiles: u64,
@@ -131,7 +133,7 @@ pub(crate) enum KeptRows<'a> {
     All,
     /// The rows that do not match a delete.
     Undeleted(&'a DeletePredicate),
-    /// Only the listed profiles. A restore uses this for the profiles that the live data lacks.
+    /// Only the listed profiles. The restore of a backup uses this to copy just the profiles that are missing from the current data.
     Listed(&'a ProfilesBySeries),
 }
 
@@ -176,14 +178,14 @@ pub(crate) struct MergeJob<'a> {
     /// One block id for each block that the task writes.
     pub(crate) ulids: &'a [Ulid],
     pub(crate) task: &'a Task,
-    /// Whether all members of the cluster can read blocks of version 2. If not, the result must be readable by every release.
+    /// Whether all members of the cluster can read block format 2. If not, the result must be readable by every release.
     pub(crate) is_format_2: bool,
     /// Maximum size of the rows held in memory.
     pub(crate) rows_bytes_max: u64,
     pub(crate) kept: KeptRows<'a>,
 }
 
-/// Reads the sources and encodes the results. A result without rows has no partitions.
+/// Reads the source blocks and encodes the result blocks. A result block that gets no rows is still returned, without partitions.
 pub(crate) fn merge<'a>(
     bucket: &'a Bucket,
     tenant: &'a TenantId,
@@ -236,15 +238,16 @@ async fn encode(
             // Hourly sums get half of the memory, and the rows from which they are made get the other half.
             let slice_bytes_max = if sums.is_some() { rows_bytes_max / 2 } else { rows_bytes_max };
             let slices = slices(&readers, &inputs, series, slice_bytes_max).await?;
-            // Slices are not joined for hourly sums, because the sums already accumulate across slices.
+            // Normally, consecutive slices (the parts in which a service is read) are joined into one partition. Hourly sums do not need
+            // this, because they already accumulate across slices.
             let joined_bytes_max = if sums.is_some() { 0 } else { rows_bytes_max.saturating_mul(JOINED_FACTOR) };
             let merger = RowsMerger::new(&readers, &inputs, rows_bytes_max);
             let mut partitions = join_slices(slices, joined_bytes_max).into_iter();
             while let Some(slices) = partitions.next() {
                 for (at, period) in results.targets(&service, slices[0].period)? {
                     let Some(uploads) = uploads.get_mut(&ulids[at]) else { continue };
-                    // Symbols are written before the rows. With several slices, an extra pass must first find the stacks that the slices
-                    // use.
+                    // The symbol table is written before the rows, and must contain only the stacks in use. If the service is read in
+                    // several parts (slices), an extra pass must first find those stacks.
                     let mut used = match slices.len() {
                         1 => None,
                         _ => Some(merger.find_used_stacks(&slices, period, &*symbols).await?),
@@ -257,7 +260,8 @@ async fn encode(
                                 sums.add(&one);
                                 flamelake_runtime::pause().await;
                             }
-                            // Write the sums after the last slice, or earlier if they outgrow their memory.
+                            // Write the hourly sums after the last part of the service's rows, or earlier if they exceed their half of the
+                            // memory.
                             if partitions.len() == 0 || sums.bytes() > rows_bytes_max / 2 {
                                 series = sums.take();
                             }
@@ -279,7 +283,8 @@ async fn encode(
     Ok((results.finish(tenant, &readers).await?, counts))
 }
 
-/// Groups the partitions of all sources by service. Each service's inputs are in the order of the sources.
+/// Groups the partitions of all source blocks by the service whose data they hold. Within a service, they are in the order of the source
+/// blocks.
 async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, Vec<Input>>, MergeError> {
     let mut services: BTreeMap<String, Vec<Input>> = BTreeMap::new();
     for (source, reader) in readers.iter().enumerate() {
@@ -294,14 +299,15 @@ async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, V
     Ok(services)
 }
 
-/// Merges the symbols of all inputs, and stores each input's mapping of stack ids in `Input::stacks`.
+/// Merges the symbol tables of one service from all source blocks. For each source, it stores the mapping from old to new stack ids in
+/// `Input::stacks`.
 async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<Arc<dyn SymbolSource>, MergeError> {
     let symbols_of = async |input: &Input| {
         let reader = &readers[input.source];
         let symbols = reader.symbols(input.part, SymbolDetail::Locations).await;
         symbols.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })
     };
-    // A single input keeps its symbols and stack ids, which saves building a table.
+    // If the service has only one source partition, keep its symbol table and stack ids. This saves building a new table.
     if let [only] = inputs {
         return symbols_of(only).await;
     }
@@ -313,7 +319,7 @@ async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<
     Ok(Arc::new(table.snapshot()))
 }
 
-/// The distinct series of all inputs, sorted by labels, with the location and size of their rows.
+/// The distinct series of one service in all source blocks, sorted by labels, with the location and size of their rows.
 async fn all_series(
     readers: &[BlockReader],
     inputs: &[Input],

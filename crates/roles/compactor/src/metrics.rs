@@ -44,7 +44,8 @@ flamelake_runtime::metrics! {
 }
 
 impl Metrics {
-    /// Records `now_ns` as the end of a successful round of `work`, unless the count of failures has risen above `failures_before`.
+    /// Records `now_ns` as the end of the last successful round of the activity named `work`. Does nothing if the counter `failures` has
+    /// risen above `failures_before`.
     pub(crate) fn record_round_end(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
         if failures.get() == failures_before {
             self.last_round.with_label_values(&[work]).set(now_ns / 1_000_000_000);

@@ -1,4 +1,5 @@
-//! Decides which compactor works for which tenant. If two processes both own a tenant, work is duplicated but no data is lost.
+//! Decides which compactor is responsible for (*owns*) which tenant. If two processes both own a tenant, work is duplicated but no data is
+//! lost.
 
 use std::fmt::Debug;
 
@@ -6,10 +7,11 @@ use flamelake_model::TenantId;
 
 /// Decides whether this process merges a tenant's blocks.
 pub trait Ownership: Debug + Send + Sync {
-    /// Whether this process owns the tenant now. Called before each merge.
+    /// Whether this process is the compactor that is currently responsible for the tenant. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
-    /// Whether all compactors are currently forbidden to work for the tenant, including on shared merges.
+    /// Whether all compactors must currently leave this tenant's data alone. This also applies to compactors that only help with the
+    /// tenant's merges.
     fn is_barred(&self, _tenant: &TenantId) -> bool {
         false
     }
@@ -19,14 +21,14 @@ pub trait Ownership: Debug + Send + Sync {
         None
     }
 
-    /// Whether this process is ready to own tenants. The first rounds wait until it is, because a round that runs too early does nothing
-    /// and the next round may be much later.
+    /// Whether this process can already tell which tenants it is responsible for. The compactor's first rounds wait for this, because a
+    /// round that runs too early does nothing, and the next one may be much later.
     fn is_ready(&self) -> bool {
         true
     }
 }
 
-/// The position of one compactor among all of them. It runs the tasks whose lane, modulo `count`, equals `index`.
+/// The position of one compactor among all compactors. It runs the tasks for which `task.lane % count == index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactorPosition {
     /// The position of this process, from 0.

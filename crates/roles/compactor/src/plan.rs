@@ -1,8 +1,9 @@
 //! Plans which blocks to merge next. It is a pure function of a tenant's blocks and the current time.
 //!
-//! A block belongs to the window that contains its newest row. New blocks (level 0) in a short window are merged to level 1 as soon as
-//! there are enough of them or the window is complete. All lower-level blocks in a complete long window are merged to level 2. Every merge
-//! reduces the number of blocks, so compaction terminates. Catalogs of format 2 follow the rules of `shards` instead.
+//! Time is divided into short and long windows, by default of 2 hours and a day. A block belongs to the window that contains its newest
+//! row. New blocks (level 0) in a short window are merged to level 1 as soon as there are enough of them or the window is complete. All
+//! lower-level blocks in a complete long window are merged to level 2. Every merge reduces the number of blocks, so compaction terminates.
+//! Catalogs of format 2 follow the rules of `shards` instead.
 
 mod cuts;
 mod weeks;
@@ -18,19 +19,19 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_shards;
 use crate::CompactorConfig;
 
-/// A job may have one partition per `PARTITION_BYTES` of its size limit. Partitions need a limit of their own: the files of a small
-/// partition are tiny, but its metadata stays in memory during the whole merge.
+/// Limits the partitions (the data of one service in one block) that a merge reads: one per this many bytes of the merge's size limit.
+/// Partitions need a limit of their own. The files of a small partition are tiny, but its metadata stays in memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
-/// The lower bound for the limit on partitions per job, however small the memory budget is.
+/// A merge may always read at least this many partitions (the data of one service in one block), however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
-/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of a job's size limit. A large block *rests* after it was
-/// written: it is not merged again for the length of one level-1 window.
+/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of the size limit of a merge. A large block is not merged again
+/// for the length of `compactor.first-window` after it was written.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// The level of the resulting block.
+    /// The merge level of the resulting block: 1 for a short window, 2 for a day, 3 for a week.
     pub level: u32,
     /// The source blocks.
     pub blocks: Vec<Ulid>,
@@ -39,14 +40,16 @@ pub struct Job {
 /// A merge job, together with how its result is divided into blocks and which compactor runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The source blocks, which all belong to one shard, and the level of the result. A task that splits or cuts may have a single source.
+    /// The source blocks and the merge level of the result. All sources belong to one shard (a subset of the tenant's services). A task
+    /// that only divides a block, by service or by time, may have a single source.
     pub job: Job,
-    /// The job splits its shard into `2^split_bits` smaller shards, and writes one block for each.
+    /// The services of the source blocks are divided into `2^split_bits` subsets (shards), and the task writes one block for each. 0 = they
+    /// are not divided.
     pub split_bits: u8,
-    /// The times at which the result is cut into separate blocks, in Unix nanoseconds and ascending order. A job with cuts does not split
-    /// its shard.
+    /// The times at which the result is cut into separate blocks, in Unix nanoseconds and ascending order. A task that divides by time does
+    /// not also divide by service.
     pub cuts: Vec<i64>,
-    /// Whether the last result belongs to a day that is not complete, and so gets level 1.
+    /// Whether the last result block belongs to a day that is not complete yet. That block then gets merge level 1.
     pub ends_in_open_day: bool,
     /// Selects the compactor that runs the job: its index is `lane` modulo the number of compactors.
     pub lane: usize,
@@ -60,34 +63,34 @@ impl From<Job> for Task {
     }
 }
 
-/// The windows and size limits for planning.
+/// The time windows and size limits by which merges are planned.
 #[derive(Clone, Copy, Debug)]
 pub struct PlanLimits {
-    /// The window lengths of levels 1 and 2, in nanoseconds.
+    /// The lengths of the time windows whose blocks are merged together, for merge levels 1 and 2, in nanoseconds.
     pub windows_ns: [i64; 2],
-    /// How long after its end a window counts as complete, in nanoseconds.
+    /// How long after its end a merge window counts as complete, in nanoseconds.
     pub grace_ns: i64,
     /// Maximum number of blocks per job.
     pub blocks_max: usize,
     /// Maximum total file size of a job's blocks.
     pub bytes_max: u64,
-    /// Maximum number of services per block. A window with more services is divided into shards.
+    /// Maximum number of services per block. If a merge window has more, its services are divided among several blocks (shards).
     pub services_max: usize,
-    /// Whether all members of the cluster can read blocks that are cut by time.
+    /// Whether blocks may be divided by time, which requires that all processes of the cluster can read the resulting blocks.
     pub may_cut: bool,
     /// The tenant's retention in nanoseconds. `None` if its profiles are kept for ever.
     pub retention_ns: Option<i64>,
 }
 
 impl PlanLimits {
-    /// Maximum number of partitions in the sources of a job.
+    /// Maximum total number of partitions (the data of one service in one block) in the source blocks of a merge.
     fn partitions_max(&self) -> usize {
-        // Allow at most half of the partitions that a block can have, because a partition that does not fit into memory is written as
-        // several.
+        // Allow at most half of the partitions that one block can hold. The result can have more partitions than its sources, because a
+        // service that does not fit into memory is written as several.
         (self.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize
     }
 
-    /// When the window with this number counts as complete, in Unix nanoseconds.
+    /// When the merge window with this number counts as complete, in Unix nanoseconds.
     fn completion_ns(&self, window: i64, window_ns: i64) -> i64 {
         window.saturating_add(1).saturating_mul(window_ns).saturating_add(self.grace_ns)
     }
@@ -108,8 +111,8 @@ impl From<&CompactorConfig> for PlanLimits {
     }
 }
 
-/// Returns jobs that share no block: level 1 before level 2, and the oldest window first. The result is empty if nothing is left to merge.
-/// Blocks in `excluded` are ignored.
+/// Returns merge jobs, no two of which use the same block. Jobs of merge level 1 come before level 2, and older time windows come first.
+/// The result is empty if nothing is left to merge. Blocks in `excluded` are ignored.
 pub fn plan<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
@@ -127,7 +130,8 @@ pub fn plan<'a>(
         }
         for (window, candidates) in windows {
             let is_complete = now_ns >= limits.completion_ns(window, window_ns);
-            // A window that is still open gets more blocks, so only full groups of new blocks are worth merging now.
+            // A time window that has not ended will get more blocks. So merge its new blocks now only if there are enough for a merge of
+            // the maximum number of blocks.
             let blocks_min = match (is_complete, level) {
                 (true, _) => 2,
                 (false, 1) => limits.blocks_max,
@@ -142,8 +146,8 @@ pub fn plan<'a>(
     jobs
 }
 
-/// Returns the Unix time in nanoseconds after `now_ns` at which the next window with one of the blocks becomes complete. Until then, the
-/// plan for these blocks stays the same.
+/// Returns the next time after `now_ns` at which a merge window that contains one of the blocks becomes complete, in Unix nanoseconds.
+/// Until then, the merge plan for these blocks stays the same.
 pub(crate) fn next_completion_ns<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     limits: &PlanLimits,

@@ -80,8 +80,8 @@ impl Compactor {
         grace: Duration,
     ) -> Result<(Vec<Ulid>, RetentionReport), CatalogError> {
         let now_ns = self.deps.clock.unix_nanos();
-        // Normal expiry is noticed within one round, so a block that is more overdue expired suddenly. An implausibly short retention
-        // always counts as sudden.
+        // With normal expiry, a block is noticed within one cleanup round. If it is further past the retention, the retention or the clock
+        // has changed suddenly. An implausibly short retention always counts as sudden.
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
         let expired =
             |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
@@ -128,7 +128,7 @@ pub(crate) fn time_past_retention(newest_ns: i64, retention: Duration, now_ns: i
     u64::try_from(overdue_ns).ok().filter(|ns| *ns > 0).map(Duration::from_nanos)
 }
 
-/// Returns the total length of the whole hours that overlap at least one of the blocks.
+/// Returns how much time the blocks cover, counted in whole hours. An hour counts once if any block overlaps it.
 fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     let hour = |ns: i64| ns.div_euclid(HOUR_MS * 1_000_000);
     let mut ranges =
@@ -165,7 +165,7 @@ fn warn_if_sudden(
         %tenant, retention = %format_duration(retention), span = %format_duration(lost), history = %format_duration(history),
         percent = lost.as_secs() * 100 / history.as_secs(), blocks = sudden().count(),
         bytes = sudden().map(|meta| meta.bytes).sum::<u64>(), destroyed_in = %format_duration(left),
-        "much of the tenant's history has passed the retention at once: if that is a mistake, correct the retention or the clock"
+        "much of the tenant's history has passed the retention at once: if that is a mistake, correct the retention or the clock before the data is deleted"
     );
     true
 }

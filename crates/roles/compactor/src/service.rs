@@ -1,4 +1,5 @@
-//! The compactor's main loops. Cleanup, merging and deletes each run in periodic rounds over the owned tenants.
+//! The compactor's main loops. Cleanup, merging and deletes each run in periodic rounds over the tenants that this process is responsible
+//! for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use crate::metrics::Metrics;
 use crate::ownership::Ownership;
 use crate::shared_tenants::SharedTenants;
 
-/// How often a starting compactor checks whether it can own tenants.
+/// How often a starting compactor checks whether it can already tell which tenants it is responsible for.
 const READY_POLL: Duration = Duration::from_millis(100);
 
 /// The dependencies of a [`Compactor`].
@@ -60,7 +61,8 @@ pub struct Compactor {
     pub(crate) config: CompactorConfig,
     pub(crate) deps: CompactorDeps,
     pub(crate) metrics: Metrics,
-    /// Data derived from profiles, such as findings and usage. Deletes erase it too, and it is notified when blocks are removed.
+    /// Data that is derived from profiles, such as detected problems (findings) and usage counts. Deletes erase its matching parts too, and
+    /// it is notified when blocks are removed.
     pub(crate) derived: Vec<Arc<dyn DerivedData>>,
     /// Maximum size of the data of all tenants together.
     pub(crate) stored_bytes_max: Option<u64>,
@@ -106,8 +108,8 @@ impl Compactor {
         self
     }
 
-    /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must own all
-    /// tenants.
+    /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must be the
+    /// compactor of all tenants.
     #[must_use]
     pub fn with_size_limit(mut self, bytes_max: Option<u64>) -> Self {
         self.stored_bytes_max = bytes_max;
@@ -163,7 +165,8 @@ impl Compactor {
         }
     }
 
-    /// Runs one round of retention and sweeping for the owned tenants. A tenant that fails is retried in the next round.
+    /// Removes expired blocks and unused files, once for each tenant that this compactor is responsible for. A tenant that fails is retried
+    /// in the next round.
     #[boxed]
     pub async fn clean_all(&self) {
         let failures = self.metrics.cleanup_failures_total.get();
@@ -198,10 +201,10 @@ impl Compactor {
         self.metrics.record_round_end("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
-    /// Runs the retention and the sweep of one tenant, if they are due. While a block is in a grace period, it is checked in every round,
-    /// so the grace period never includes time in which the agenda skipped the check.
+    /// Removes one tenant's expired blocks and unused files, if that is due. While an expired block waits for the end of its grace period,
+    /// the tenant is checked in every round. So time in which the check was skipped never counts towards the grace period.
     async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
-        // Only the owner cleans up, so that each destroyed block is logged once.
+        // Only the compactor that is responsible for the tenant cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
             self.deps.catalog.stop_observing(tenant);
             self.summable.lock().remove(tenant);
@@ -211,7 +214,8 @@ impl Compactor {
         self.metrics.cleanups_total.inc();
         if !self.agenda.is_retention_idle(tenant) || self.has_expired_block(tenant, &facts) {
             self.agenda.set_retention_idle(tenant, false);
-            // An older state is good enough: whether a block has expired depends on that block alone, and its removal is a commit.
+            // A slightly outdated catalog state is good enough. Whether a block has expired depends on that block alone, and the commit
+            // that removes it detects conflicts.
             let state = self.state_at_least(tenant, facts.version).await?;
             let expiry = self.apply_retention(tenant, &state).await?;
             let of_singles = self.find_summable_blocks(tenant, &state).await?;
@@ -246,7 +250,8 @@ impl Compactor {
         if !self.agenda.is_existence_check_due(tenant, now) {
             return Ok(false);
         }
-        // If the newest known version has vanished, the catalog was lost or replaced. A sweep repairs it from the blocks.
+        // If the newest known catalog version has vanished, the catalog was lost or replaced. The next sweep (the check for unused files)
+        // repairs it from the stored blocks.
         if !self.deps.catalog.has_version(tenant, facts.version).await? {
             self.agenda.require_sweep(tenant);
             return Ok(true);
@@ -258,8 +263,8 @@ impl Compactor {
     /// Deletes the tenant's unused files. Returns the number of blocks that cannot safely be deleted or made live, and need an operator's
     /// decision.
     async fn sweep(&self, tenant: &TenantId, before: &CatalogSummary) -> Result<usize, CatalogError> {
-        // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write it again even if this
-        // process has already done so, because a former owner may have overwritten it with an older one.
+        // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write the list again even if
+        // this process has already done so. The tenant's previous compactor may have overwritten it with an older list.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
             self.agenda.set_published(tenant, None);
             self.publish_live_blocks(tenant, before).await;
@@ -277,7 +282,8 @@ impl Compactor {
             }
         }
         let ingesters = self.deps.ingesters.all_ingesters();
-        // An empty list means that this process has not read the ring yet. Every ingester would then seem to have left.
+        // An empty list means that this process has not read the ring (the cluster's member list) yet. Every ingester would then seem to
+        // have left.
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
             let retention = self.deps.limits.for_tenant(tenant).total_retention();

@@ -7,7 +7,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
 use parking_lot::Mutex;
 
-/// The tenants whose owner has asked the other compactors for help, with a notice in the bucket.
+/// The tenants whose responsible compactor has requested help with merging, by putting a marker object into the bucket.
 #[derive(Debug, Default)]
 pub(crate) struct SharedTenants(pub(crate) Mutex<BTreeMap<TenantId, Option<TakeoverTimer>>>);
 

@@ -1,7 +1,7 @@
 //! Shares the merges of a large tenant among all compactors (docs/design/shards.md#which-compactor-merges).
 //!
-//! The owner of the tenant puts a notice (an empty marker object) into the bucket, so that the other compactors need not poll every
-//! catalog. Sharing only divides the work: if two processes run the same job, the catalog accepts just one result.
+//! The compactor that is responsible for the tenant puts a notice (an empty marker object) into the bucket, so that the other compactors
+//! need not poll every catalog. Sharing only divides the work: if two processes run the same job, the catalog accepts just one result.
 
 use bytes::Bytes;
 use flamelake_catalog::{CatalogError, CatalogState};
@@ -12,11 +12,13 @@ use crate::plan::Task;
 use crate::shared_tenants::TakeoverTimer;
 
 const FOLDER: &str = "shared-merges/";
-/// The merges of a tenant without shards are shared only if its backlog would fill at least this many jobs.
+/// If a tenant's blocks are not divided by service (into shards), other compactors help only when its backlog would fill at least this many
+/// merge jobs.
 const BACKLOG_JOBS: usize = 4;
 
 impl Compactor {
-    /// Lists the notices in the bucket, and returns the tenants whose merges are shared. A compactor that works alone sends no request.
+    /// Returns the tenants whose merges are shared among all compactors, by listing their marker objects in the bucket. A compactor that
+    /// works alone sends no request.
     pub(crate) async fn list_shared_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let notices =
             if self.deps.ownership.seat().is_some() { self.deps.bucket.list(FOLDER).await? } else { Vec::new() };
@@ -35,8 +37,8 @@ impl Compactor {
                 && !self.deps.ownership.is_barred(tenant))
     }
 
-    /// Writes the tenant's notice when there is enough work for several compactors, and removes the notice when all work is done. Does
-    /// nothing unless this process owns the tenant.
+    /// Writes the marker object that requests help from other compactors when the tenant has enough merges for several. Removes the marker
+    /// when all merges are done. Does nothing unless this process is responsible for the tenant.
     pub(crate) async fn update_sharing_notice(
         &self,
         tenant: &TenantId,
@@ -70,9 +72,9 @@ impl Compactor {
         if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
             return Some(tasks.swap_remove(at));
         }
-        // All remaining jobs belong to other compactors. Take over the first job if it stays undone for half a level-1 window, because
-        // later jobs depend on it. Its compactor may be stuck, or may have excluded one of the job's blocks, which other processes cannot
-        // see.
+        // All remaining jobs belong to other compactors. Take over the first job if it stays undone for half of `compactor.first-window`,
+        // because later jobs depend on it. Its compactor may be stuck, or may have excluded one of the job's blocks, which other processes
+        // cannot see.
         let first = tasks.into_iter().next()?;
         let now = self.deps.clock.monotonic();
         let first_block = first.job.blocks[0];

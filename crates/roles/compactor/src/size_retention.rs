@@ -23,10 +23,11 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
 const TRIES_BEFORE_SKIPPING: u32 = 3;
-/// The storage is measured each time `1 / STEPS` of the size limit has been written. The same amount is kept free as a margin.
+/// The stored size is measured again each time `1 / STEPS` of `compactor.retention-size` has been written. The same number of bytes is kept
+/// free as a margin.
 const STEPS: u64 = 64;
-/// A block is destroyed as a whole, so a merged block may hold at most `1 / SLICES` of the size limit. The same amount of the newest blocks
-/// is never destroyed.
+/// A block is destroyed as a whole, so a merged block may hold at most `1 / SLICES` of `compactor.retention-size`. The newest blocks, up to
+/// the same number of bytes, are never destroyed.
 const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;
@@ -44,7 +45,7 @@ struct Candidate {
 
 /// For each tenant, how many times in a row its catalog failed to load.
 ///
-/// A count is reset only when that tenant's catalog loads. So a permanently damaged catalog delays the first removal, but no later one.
+/// A count is reset only when that tenant's catalog loads. So a permanently damaged catalog delays freeing space only the first time.
 #[derive(Debug, Default)]
 struct CatalogFailures(BTreeMap<TenantId, u32>);
 
@@ -178,7 +179,8 @@ impl Compactor {
         Ok(())
     }
 
-    /// Whether the result of a task covers little enough data to be destroyed later as a whole, without losing much newer data with it.
+    /// Whether the task may run under `compactor.retention-size`. The blocks in its time range may hold at most a tenth of that limit. The
+    /// merged block will be destroyed as a whole, so a larger one would take too much newer data with it.
     pub(crate) fn fits_size_retention(&self, state: &CatalogState, task: &Task) -> bool {
         // Tasks that create hourly sums are always allowed, because they only free space.
         let Some(bytes_max) = self.stored_bytes_max.filter(|_| task.hourly_labels.is_none()) else { return true };

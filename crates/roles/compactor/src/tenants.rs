@@ -11,8 +11,8 @@ use crate::Compactor;
 use crate::agenda::CatalogSummary;
 
 impl Compactor {
-    /// Lists the tenants that this process owns, sorted, and drops its state for all other tenants. This process stops counting their grace
-    /// periods.
+    /// Lists the tenants that this process is responsible for, sorted, and drops its state for all other tenants. It also stops timing the
+    /// grace periods of those tenants' expired blocks.
     pub(crate) async fn owned_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let all = self.deps.catalog.tenants().await?;
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
@@ -30,7 +30,7 @@ impl Compactor {
         let Some(known) = self.agenda.facts(tenant) else {
             return Ok(self.record_state(tenant, &*catalog.load(tenant).await?));
         };
-        // Other roles of this process share the catalog cache, so their commits are seen without a request.
+        // Other components of this process, such as its ingester, share the catalog cache, so their commits are seen without a request.
         let cached = catalog.peek(tenant);
         if let Some(newer) = cached.as_ref().filter(|cached| cached.version > known.version) {
             return Ok(self.record_state(tenant, newer));
@@ -39,8 +39,8 @@ impl Compactor {
         if !self.agenda.is_poll_due(tenant, now) {
             return Ok(known);
         }
-        // Refreshing a cached state costs one request, like the check for a newer version, and keeps the cache recent enough for
-        // incremental updates.
+        // If the catalog is cached, refresh it. That costs one request, as checking for a newer version does, and keeps the cached state
+        // recent enough to be updated incrementally.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
             return Ok(self.record_state(tenant, &*catalog.load_without_listing(tenant).await?));
         }
@@ -60,7 +60,7 @@ impl Compactor {
         }
     }
 
-    /// Records a freshly read catalog state in the agenda, and returns its summary.
+    /// Records a freshly read catalog state in the agenda (the compactor's schedule), and returns its summary.
     pub(crate) fn record_state(&self, tenant: &TenantId, state: &CatalogState) -> CatalogSummary {
         let facts = CatalogSummary::from_state(&self.deps.catalog, state);
         self.agenda.record_poll(tenant, facts, self.deps.clock.monotonic());
@@ -68,7 +68,8 @@ impl Compactor {
     }
 }
 
-/// Answers requests for the stored size of each owned tenant. The request can restrict the answer to tenants that have a size limit.
+/// Answers requests for the stored size of each tenant that this compactor is responsible for. The request can restrict the answer to
+/// tenants that have a size limit.
 #[async_trait::async_trait]
 impl InquiryHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {

@@ -1,4 +1,5 @@
-//! Applies the retention to uploaded ad hoc profiles, for tenants whose limits include uploads in the retention.
+//! Deletes uploaded ad hoc profiles (single files that users upload for viewing) when they pass the retention. This applies only to tenants
+//! whose limits enable it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use crate::Compactor;
 use crate::retention::time_past_retention;
 
 impl Compactor {
-    /// Deletes the tenant's expired uploads. Uploads are listed with each sweep, and in every round while an upload is in its grace period.
+    /// Deletes the tenant's expired uploads. They are listed whenever unused files are cleaned up (`is_sweeping`), and in every round while
+    /// an expired upload is in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let condition = GraceCondition::ExpiredUpload;

@@ -27,7 +27,8 @@ use crate::sample_labels::SampleLabelFilter;
 const PERIOD: Duration = Duration::from_secs(300);
 /// Maximum number of series or services that are tracked per tenant if the corresponding limit is disabled.
 const UNLIMITED_COUNT_MAX: usize = 2_000_000;
-/// Thread labels are kept while all series together stay within this percentage of the limit.
+/// Labels that identify a thread, such as `thread.id`, are kept while the tenant's active series stay within this percentage of the series
+/// limit.
 pub(crate) const THREAD_ROOM_PERCENT: usize = 80;
 
 /// One tenant's limits on active series and services. 0 = no limit.
@@ -77,7 +78,7 @@ impl<'a> ProfileSeries<'a> {
     }
 }
 
-/// Whether a profile that passed the series limit is stored with or without its thread labels.
+/// Whether a profile that passed the series limit is stored with or without the labels that identify threads, such as `thread.id`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     Whole,
@@ -89,7 +90,7 @@ pub(crate) enum Admission {
 pub(crate) struct ActiveSeries {
     clock: SharedClock,
     tenants: PerTenant<TenantSeries>,
-    /// The number of the period in which idle tenants were last removed.
+    /// The number of the five-minute counting period in which idle tenants were last removed.
     swept: AtomicU64,
 }
 
@@ -108,7 +109,7 @@ impl ActiveSeries {
         self.with_tenant(tenant, |state| state.admit(limits, profile))
     }
 
-    /// Returns whether the series of an empty profile are admitted.
+    /// Returns whether the series of a profile without samples fit within the tenant's limits.
     pub(crate) fn admit_empty(&self, tenant: &TenantId, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> bool {
         self.with_tenant(tenant, |state| state.admit_empty(limits, profile))
     }
@@ -142,7 +143,7 @@ impl ActiveSeries {
 
 #[derive(Debug, Default)]
 struct TenantSeries {
-    /// The start of the current period.
+    /// The start of the current five-minute counting period.
     since: Duration,
     sampled: SeriesSet,
     /// Series that have only empty profiles. They are counted separately, so that they never use up the limit for series with samples.
@@ -150,8 +151,8 @@ struct TenantSeries {
     /// The series that were stored with their thread labels.
     threads: RecentHashes,
     labels: LabelValues,
-    /// The values of thread labels. They are counted separately, because the error for an exceeded limit must not name a thread label as
-    /// the cause.
+    /// The values of labels that identify threads, such as `thread.id`. They are counted separately, because such labels never cause a
+    /// refusal, so an error message must not name them as the cause.
     thread_labels: LabelValues,
 }
 
@@ -173,7 +174,8 @@ impl TenantSeries {
     }
 
     fn admit(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Result<Admission, PushError> {
-        // Count the label values before the check, so that the error can name a label whose many values are all in this profile.
+        // Count the label values before checking the limit. The error message names the label with the most values, and those values may
+        // all be in this profile.
         self.count_values(profile);
         if let Some(excess) = self.sampled.excess(limits, profile) {
             return Err(excess.into_error(self.labels.largest()));
@@ -190,8 +192,8 @@ impl TenantSeries {
     }
 
     fn admit_empty(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> bool {
-        // An empty profile keeps an already active series active. Otherwise the series could be refused when its idle process has work
-        // again.
+        // An empty profile keeps an already active series active. Otherwise the series of an idle process would expire, and the limit could
+        // refuse it when the process becomes busy again.
         if self.sampled.series.count_new(profile.hashes()) == 0 {
             return self.admit(limits, profile).is_ok();
         }
@@ -202,7 +204,7 @@ impl TenantSeries {
         has_room
     }
 
-    /// Counts the label values of the series that were not yet admitted in this period.
+    /// Counts the label values of the series that were not yet admitted in the current five-minute period.
     fn count_values(&mut self, profile: &ProfileSeries<'_>) {
         let is_of_thread = |name: &str| profile.thread_labels.contains(name);
         for (_, labels) in profile.series.iter().filter(|(hash, _)| !self.sampled.series.current.contains(hash)) {
@@ -276,7 +278,8 @@ impl ExceededLimit {
     }
 }
 
-/// The hashes that were seen in the current or the previous period. Each hash is in only one of the two sets, so their sizes add up.
+/// The hashes that were seen in the current or the previous five-minute period. Each hash is in only one of the two sets, so their sizes
+/// add up.
 #[derive(Debug, Default)]
 struct RecentHashes {
     current: HashSet<u64>,

@@ -8,19 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::label_values::ValueSample;
 
-/// One distributor's sample of a tenant's active series, services and label values.
+/// One distributor's summary of a tenant's active series, services and label values. It holds a subset of their hashes, from which totals
+/// over all distributors are estimated.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CardinalitySample {
-    /// A sample of hashes and the exact count for each of: services, series, series with thread labels, and series with only empty
-    /// profiles.
+    /// Four sets: services, series, series with thread labels, and series with only empty profiles. Each is described by a subset of its
+    /// hashes and by its exact size.
     pub(crate) sets: [(ValueSample, usize); 4],
     /// The tenant's limits on services and on series, in that order.
     pub(crate) limits: [usize; 2],
     pub(crate) labels: Vec<(String, ValueSample)>,
 }
 
-/// Merges the samples of all distributors into one report. `parts` has one list per distributor, with one entry per tenant. Limits are
-/// reported only for a single tenant.
+/// Merges the summaries of all distributors into one report of active series and label values. `parts` has one list per distributor, with
+/// one entry per tenant. Limits are reported only for a single tenant.
 pub(crate) fn merge_samples(parts: Vec<Vec<CardinalitySample>>, distributors_missing: usize) -> Cardinality {
     let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
     let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {

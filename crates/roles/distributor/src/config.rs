@@ -18,11 +18,11 @@ flamelake_config::section! {
         /// How long to wait for the ingester to store a push, for each 4 MiB of it. After that, the push fails with `deadline_exceeded`.
         /// 0 = no limit.
         "distributor.push.timeout" => pub push_timeout: Duration = Duration::from_secs(5),
-        /// Bytes per second of one tenant, over all distributors, that stay on one ingester of a cluster. The services of a busier tenant are
-        /// spread over 2, 4, 8 or more ingesters. 0 = every tenant uses all ingesters.
+        /// Push rate of one tenant, in bytes per second over all distributors, up to which the tenant uses a single ingester of a cluster.
+        /// The services of a busier tenant are spread over 2, 4, 8 or more ingesters. 0 = every tenant uses all ingesters.
         "distributor.tenant-rate-per-shard" => pub tenant_rate_per_shard: ByteSize = ByteSize(64 << 10),
-        /// Bytes per second of one service, over all distributors, that one ingester of a cluster accepts. The series of a busier service
-        /// are spread over 2, 4, 8 or more ingesters. 0 = services are never spread.
+        /// Push rate of one service, in bytes per second over all distributors, up to which the service uses a single ingester of a
+        /// cluster. The series of a busier service are spread over 2, 4, 8 or more ingesters. 0 = services are never spread.
         "distributor.service-rate-per-shard" => pub service_rate_per_shard: ByteSize = ByteSize(4 << 20),
     }
 }

@@ -14,20 +14,23 @@ use crate::error::Reason;
 use crate::metrics::Metrics;
 use crate::refusals::DiscardReport;
 
-/// The value of `__states__` that declares a whole profile to be a state.
+/// The value of the label `__states__` by which a client declares that all values of a profile are levels at one moment (states). Such
+/// values are averaged over time instead of added up.
 pub(crate) const ALL_TYPES: &str = "*";
 
 const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
                           sums over time count them repeatedly: send differences, for example with flamelake scrape, with \
                           ?seconds=, or with several files in one flamelake push";
 
-/// Returns the value of the label `__states__` to store for a profile. It lists the sample types that the client declares as states and
-/// that are not already known to be states. Returns `None` if the list is empty, so that the usual declarations of SDKs add no label.
+/// Returns the value of the label `__states__` to store for a profile. A *state* is a sample type that is averaged over time, such as the
+/// memory in use. The value lists the types that the client declares as states and that the server does not already treat as states.
+/// Returns `None` if the list is empty, so that the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
-    // If a whole Go heap profile is declared to be a state, that applies to its memory in use, not to its allocations.
+    // A client may declare that all values of a profile are states (levels that are averaged over time). If the profile has known states,
+    // only those count. In a Go heap profile, that is the memory in use, but not the allocations.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
-    // Also compare with dashes replaced, because the repairs for .NET profiles turn dashes in sample types into underscores.
+    // Also compare with dashes replaced, because the normalisation of .NET profiles turns dashes in sample types into underscores.
     let is_named = |kind: &str| declared.split(':').any(|one| one == kind || one.replace('-', "_") == kind);
     let states = types.iter().filter(|kind| !is_known(kind) && (covers_all || is_named(kind)));
     Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())

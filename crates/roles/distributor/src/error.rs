@@ -44,13 +44,15 @@ pub enum Reason {
     NegativeValues,
     /// The profile declares cumulative values. The push succeeds and is stored as sent, so only a message is recorded.
     Cumulative,
-    /// A script of the profile has a source map that had no effect. The push succeeds, and only a message is recorded.
+    /// A source map was uploaded for a JavaScript file in the profile, but it changed no stack frame. The push succeeds, and only a message
+    /// is recorded.
     SourceMapUnused,
     /// The tenant has too many active series.
     SeriesLimit,
     /// The tenant has too many active services.
     ServiceLimit,
-    /// Thread labels were left out, because the tenant is near its limit of series. The push succeeds, and only a message is recorded.
+    /// Labels that identify threads, such as `thread.id`, were left out, because the tenant is near its limit of series. The push succeeds,
+    /// and only a message is recorded.
     ThreadLabels,
     /// This process has reached `distributor.inflight-bytes-max`.
     InflightBytes,
@@ -176,7 +178,7 @@ impl PushError {
     }
 
     /// Whether a retry of the same push can succeed soon. The limits on series and services do not count as transient: they clear only when
-    /// other series become inactive, and a collector that keeps retrying would delay the profiles of all its other senders.
+    /// other series become inactive. A collector that kept retrying would delay the profiles of all other programs that send through it.
     pub(crate) fn is_transient(&self) -> bool {
         use ErrorCode::{Aborted, Canceled, DeadlineExceeded, ResourceExhausted, Unavailable};
         match self {

@@ -74,7 +74,8 @@ impl Distributor {
         }
         let limits = self.limits.for_tenant(tenant);
         let content_type = content_type(&parts.headers);
-        // This first pass only finds the service, under which a refused body is reported. Errors in the query string are reported below.
+        // Parse the query string a first time, only to learn the service name. If the body is refused, the refusal is reported under that
+        // service. Errors in the query string are reported below.
         let named = query::parse(parts.uri.query().unwrap_or_default(), content_type, 0);
         let service = named.map(|(source, _)| source.service().to_owned()).unwrap_or_default();
         let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
@@ -117,7 +118,8 @@ impl Distributor {
         })?;
         for message in &skipped {
             let reason = Reason::PartlyLeftOut;
-            // The size of a skipped part is unknown, unless it is the whole body.
+            // If part of the body was stored, the size of the skipped rest is unknown, so count 0 bytes. If nothing was stored, count the
+            // whole body.
             let bytes = if stored == 0 { bytes } else { 0 };
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });
@@ -246,8 +248,8 @@ async fn discard(body: &mut Body) {
     }
 }
 
-/// Whether the format contains only stacks, which is also assumed if no format is declared. Refused profiles get status 400 in these
-/// formats, and 422 in the others.
+/// Whether the body is in a format that has only stacks and their counts, such as folded text. This is also assumed if no format is
+/// declared. Refused profiles get status 400 in these formats, and 422 in the others.
 fn is_stacks_only(format: Option<Format>, content_type: &str) -> bool {
     match format {
         Some(format) => matches!(format, Format::Folded | Format::Lines | Format::Tree | Format::Trie),

@@ -10,19 +10,19 @@ use flamelake_wire::pushes::LabelCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Maximum number of hashes per label and period. Up to this number of values, the count is exact.
+/// Maximum number of hashes per label and five-minute counting period. Up to this number of values, the count is exact.
 const EXACT_MAX: usize = 10_000;
 /// Maximum number of label names per tenant. The values of further names are not counted.
 const NAMES_MAX: usize = 256;
 
-/// The values of a tenant's labels in the current and the previous period.
+/// The values of a tenant's labels in the current and the previous five-minute counting period.
 #[derive(Debug, Default)]
 pub(crate) struct LabelValues(BTreeMap<String, RecentValues>);
 
 #[derive(Debug, Default)]
 struct RecentValues {
     current: ValueSample,
-    /// The values of the current and the previous period together. Maintaining this union makes counting take constant time.
+    /// The values of the current and the previous five-minute period together. Maintaining this union makes counting take constant time.
     both: ValueSample,
 }
 
@@ -88,7 +88,7 @@ impl LabelValues {
         }
     }
 
-    /// Starts a new period, and forgets the values that were seen only in the previous one.
+    /// Starts a new five-minute counting period, and forgets the values that were seen only in the previous one.
     pub(crate) fn rotate(&mut self) {
         self.0.retain(|_, values| {
             values.both = std::mem::take(&mut values.current);

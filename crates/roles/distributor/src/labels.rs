@@ -37,7 +37,7 @@ pub(crate) fn normalise(mut labels: LabelPairs, sessions_max: u64) -> LabelPairs
     labels
 }
 
-/// Returns a copy of normalised labels in which the session label has the original value that the client sent.
+/// Returns a copy of normalised labels in which the label `__session_id__` has the original value that the client sent.
 pub(crate) fn with_session(labels: &LabelPairs, session: (String, String)) -> LabelPairs {
     let others = labels.iter().filter(|(name, _)| name != label_name::SESSION_ID);
     let mut labels: LabelPairs = others.cloned().chain([session]).collect();

@@ -1,8 +1,9 @@
 //! The distributor accepts profiles. It decodes, validates and limits them, splits them into series, and routes them to ingesters. It
 //! acknowledges a profile only after an ingester has made it durable.
 //!
-//! The distributor's only state is rate limits and counters. It does not depend on logs, heads, blocks or queries. It calls ingesters only
-//! through `api::roles`, and sends them normalised profile frames, never pprof.
+//! The distributor's only state is rate limits and counters. It does not depend on write-ahead logs, the ingesters' memory, blocks or
+//! queries. It calls ingesters only through `api::roles`, and sends them normalised profiles in an internal encoding (profile frames),
+//! never pprof.
 
 mod service;
 mod rpc;

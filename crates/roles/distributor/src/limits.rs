@@ -33,7 +33,7 @@ impl PushLimits {
         ProfileLimits { now_ns, ..self.profile }
     }
 
-    /// Maximum uncompressed size of one profile. If that limit is off, the limit of the whole request applies.
+    /// Maximum uncompressed size of one profile. If the tenant has no limit per profile, the limit of the whole request applies.
     pub(crate) fn profile_bytes_max(&self) -> usize {
         let own = self.profile.max_profile_size_bytes;
         let body = usize::try_from(self.body_bytes_max).unwrap_or(usize::MAX);

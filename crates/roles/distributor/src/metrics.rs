@@ -15,9 +15,11 @@ use crate::costs::Costs;
 use crate::error::Reason;
 use crate::refusals::{DiscardReport, Refusals};
 
-/// Maximum number of usage groups with their own counters, over all tenants.
+/// Maximum number of usage groups (named sets of profiles whose bytes are counted separately) that get their own counters, over all
+/// tenants.
 const USAGE_GROUPS_MAX: usize = 1000;
-/// Each tenant gets counters for at least this many usage groups, even if other tenants have used up [`USAGE_GROUPS_MAX`].
+/// Each tenant gets counters for at least this many usage groups (named sets of its profiles), even if other tenants have used up
+/// [`USAGE_GROUPS_MAX`].
 const USAGE_GROUPS_RESERVED: usize = 20;
 
 flamelake_runtime::metrics! {
@@ -75,7 +77,7 @@ impl Counters {
     }
 }
 
-/// The usage groups that have their own counters.
+/// The usage groups (named sets of a tenant's profiles) that have their own counters.
 #[derive(Debug, Default)]
 struct CountedGroups {
     by_tenant: HashMap<String, HashSet<String>>,
@@ -83,8 +85,8 @@ struct CountedGroups {
 }
 
 impl CountedGroups {
-    /// Returns whether the usage group has its own counters, and assigns them if the limits allow. `tenant` is the value of the metric
-    /// label.
+    /// Returns whether the usage group (a named set of the tenant's profiles) has its own counters, and assigns them if the limits allow.
+    /// `tenant` is the value of the metric label.
     fn admit(&mut self, tenant: &str, group: &str) -> bool {
         if self.by_tenant.get(tenant).is_some_and(|groups| groups.contains(group)) {
             return true;
@@ -123,7 +125,8 @@ pub(crate) struct Metrics {
     pub(crate) counters: Counters,
     /// The totals per service, for `/api/v1/costs`.
     pub(crate) costs: Arc<Costs>,
-    /// The tenants that have their own counters, each with the number of the tenant's life that the counters belong to.
+    /// The tenants that have their own counters. The number identifies the tenant's life: it changes when a tenant is erased and its name
+    /// is used again.
     tenants: Arc<RwLock<HashMap<TenantId, u64>>>,
     tenants_max: usize,
     usage_groups: Arc<Mutex<CountedGroups>>,
@@ -146,8 +149,8 @@ impl Metrics {
         metrics
     }
 
-    /// Removes the counters of removed tenants. A new tenant with the same name could otherwise read them, and their usage groups can
-    /// reveal service names.
+    /// Removes the counters of removed tenants. A new tenant with the same name could otherwise read them, and their labels can reveal
+    /// service names.
     fn drop_ended_lives(&self) {
         let mut known = self.tenants.write();
         let ended = known.extract_if(|tenant, life| *life != self.refusals.lives.number(tenant));
@@ -198,14 +201,14 @@ impl Metrics {
         self.counters.received_samples.with_label_values(&[self.label(tenant)]).inc_by(samples);
     }
 
-    /// Counts the bytes of a received profile for each of its usage groups.
+    /// Counts the bytes of a received profile for each of its usage groups (the named sets of profiles to which it belongs).
     pub(crate) fn record_usage_received(&self, tenant: &TenantId, groups: &[UsageGroup], bytes: u64) {
         self.each_group(tenant, groups, |group| {
             self.counters.usage_group_received_bytes.with_label_values(&[self.label(tenant), group]).inc_by(bytes);
         });
     }
 
-    /// Counts the bytes of a refused profile for each of its usage groups.
+    /// Counts the bytes of a refused profile for each of its usage groups (the named sets of profiles to which it belongs).
     pub(crate) fn record_usage_discarded(&self, tenant: &TenantId, groups: &[UsageGroup], reason: Reason, bytes: u64) {
         self.each_group(tenant, groups, |group| {
             let labels = [self.label(tenant), group, reason.name()];
@@ -213,8 +216,8 @@ impl Metrics {
         });
     }
 
-    /// Calls `count` with the label value of each group. Group names can be built from label values, so those beyond the limit count as
-    /// `other`.
+    /// Calls `count` with the metric label value of each usage group (a named set of profiles). Group names can be built from clients'
+    /// label values, so their number is limited. Groups beyond the limit count as `other`.
     fn each_group(&self, tenant: &TenantId, groups: &[UsageGroup], mut count: impl FnMut(&str)) {
         if groups.is_empty() {
             return count(OTHER_GROUP);

@@ -1,5 +1,5 @@
-//! The protocol side of OTLP: the version header (opentelemetry-proto 1.12) and the memory budget of a request. The messages are decoded by
-//! [`flamelake_formats::otlp`].
+//! Handles the parts of an OTLP request around its messages: the version header (opentelemetry-proto 1.12) and the memory budget of a
+//! request. The messages are decoded by [`flamelake_formats::otlp`].
 
 use bytes::Bytes;
 use flamelake_formats::DecodedBody;
@@ -26,7 +26,7 @@ impl MemoryBudget for RequestBudget {
     }
 }
 
-/// Decodes all profiles of an export, and charges their memory to the current request.
+/// Decodes all profiles of an OTLP export request, and counts their memory against the current request's limit.
 pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
     decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))
 }

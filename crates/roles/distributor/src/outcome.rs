@@ -25,7 +25,7 @@ pub(crate) enum NotStored {
 #[derive(Debug)]
 pub(crate) struct DroppedData {
     reason: Reason,
-    /// The number of profiles to count as discarded. A dropped series counts as one, and anything less than a series as 0.
+    /// The number of profiles to count as discarded. It is 1 for each dropped series, and 0 if only a part of a series was dropped.
     profiles: u64,
     message: Cow<'static, str>,
 }
@@ -49,11 +49,12 @@ pub(crate) struct ProfileStats {
     pub(crate) bytes: u64,
     /// Whether the profile was decompressed and its request is within the size limit.
     pub(crate) is_received: bool,
-    /// The usage groups of the profile. `None` until it has passed the rate limit, and if the tenant has no groups.
+    /// The usage groups (named sets of profiles) to which the profile belongs. `None` until it has passed the rate limit, and if the tenant
+    /// has no groups.
     pub(crate) groups: Option<Vec<UsageGroup>>,
     /// The number of label names that were sanitised.
     pub(crate) sanitized: usize,
-    /// Parts that were dropped while the rest of the profile continued.
+    /// Parts of the profile that were dropped, while the rest was processed further.
     pub(crate) dropped_parts: Vec<DroppedData>,
 }
 
@@ -101,8 +102,9 @@ impl ProfileStats {
     }
 }
 
-/// Whether a discard is counted for the profile's usage groups. A refusal by the rate limit is not, because that limit applies to the whole
-/// tenant. Nor are profiles that relabelling drops or that have no positive value, because they are not considered a loss.
+/// Whether a discard is counted for the profile's usage groups (named sets of profiles with their own counters). A refusal by the rate
+/// limit is not, because that limit applies to the whole tenant. Nor are profiles that relabelling drops or that have no positive value,
+/// because they are not considered a loss.
 fn counts_for_usage_groups(reason: Reason) -> bool {
     !matches!(reason, Reason::RateLimited | Reason::DroppedByRelabelRules | Reason::NegativeValues)
 }

@@ -1,4 +1,5 @@
-//! Converts one pushed profile from its raw bytes into profile frames for the ingesters, in a sequence of steps.
+//! Converts one pushed profile from its raw bytes into profile frames (the internal encoding that ingesters receive), in a sequence of
+//! steps.
 //!
 //! `Pipeline::admit` and `Pipeline::convert` list the steps in the order of docs/compatibility/ingest.md#order-of-the-steps. The order
 //! decides which error the client gets if a profile has several faults. Each step is one function, which returns what later steps need, or
@@ -37,9 +38,9 @@ use crate::usage::SamplingDecision;
 /// A profile ready for the ingester.
 #[derive(Clone, Debug)]
 pub(crate) struct PreparedProfile {
-    /// One frame per service name.
+    /// The profile in the internal encoding for ingesters, as one frame per service name.
     pub(crate) frames: Vec<AppendFrame>,
-    /// The number of samples in all frames. If it is 0, the push succeeds even if the frames cannot be stored.
+    /// The number of samples in the encoded profile. If it is 0, the push succeeds even if the profile cannot be stored.
     pub(crate) samples: u64,
     /// The uncompressed size of the profile, including its labels.
     pub(crate) bytes: u64,
@@ -61,9 +62,9 @@ impl Preparer {
         Self { decoders: Mutex::default(), limiter, series, clock, metrics }
     }
 
-    /// Runs the steps and counts the outcome.
+    /// Decodes, checks and converts one profile, and counts the outcome in the metrics.
     ///
-    /// If `may_pause` is true and the profile has stack frames of scripts that a source map could rename, this returns
+    /// If `may_pause` is true and the profile has JavaScript stack frames that a source map could rename, this returns
     /// [`PrepareProgress::Paused`] after the checks. The caller then fetches the original names and calls [`Self::finish`].
     pub(crate) fn prepare(&self, request: &Request, mut job: ProfileJob, may_pause: bool) -> PrepareProgress {
         // Do not decompress further profiles once the request has exceeded its size limit.
@@ -90,7 +91,7 @@ impl Preparer {
         }
     }
 
-    /// Runs the remaining steps. Returns `None` if the profile is dropped, which is not an error.
+    /// Converts a decoded and checked profile for the ingester. Returns `None` if the profile is dropped, which is not an error.
     pub(crate) fn finish(&self, request: &Request, half: DecodedProfile) -> Result<Option<PreparedProfile>, PushError> {
         let DecodedProfile { job, mut decoder, tally, admitted, took } = half;
         let started = self.clock.monotonic();
@@ -117,7 +118,7 @@ pub(crate) enum PrepareProgress {
     Paused(Box<DecodedProfile>, Vec<ScriptFrame>),
 }
 
-/// A profile that has been decoded and checked, but not yet converted into frames.
+/// A profile that has been decoded and checked, but not yet converted into the internal encoding for ingesters.
 pub(crate) struct DecodedProfile {
     job: ProfileJob,
     decoder: Decoder,
@@ -127,7 +128,7 @@ pub(crate) struct DecodedProfile {
 }
 
 impl DecodedProfile {
-    /// Replaces the stack frames of scripts with the originals that the source maps gave.
+    /// Replaces the stack frames of bundled JavaScript with the original ones that were found in source maps.
     pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookup) {
         self.decoder.replace_script_frames(&originals.frames);
         let note = |problem| DroppedData::new(Reason::SourceMapUnused, 0, problem);
@@ -154,7 +155,8 @@ struct Pipeline<'a> {
 impl Pipeline<'_> {
     /// The first half of the steps: decodes the profile, and checks whether it may be stored.
     fn admit(&mut self, content: Content) -> Result<AdmittedProfile, NotStored> {
-        // Both values describe the content as it was sent, which `unpack` consumes.
+        // Compute these two values first. They describe the content as the client sent it, and the step that decompresses the profile
+        // consumes that content.
         let hash = self.request.usage.hash(&content);
         let estimate = self.request.rate_estimate(&content, &self.job.labels);
         let time_ns = self.unpack(content)?;
@@ -166,7 +168,7 @@ impl Pipeline<'_> {
         Ok(AdmittedProfile { time_ns, decision, language })
     }
 
-    /// The second half of the steps: repairs and normalises an admitted profile, and turns it into frames.
+    /// The second half of the steps: repairs and normalises an admitted profile, and encodes it for the ingesters.
     fn convert(&mut self, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
         let AdmittedProfile { time_ns, decision, language } = admitted;
         self.decoder.repair(*language, &self.job.labels);
@@ -177,7 +179,7 @@ impl Pipeline<'_> {
         self.store(samples, decision, *time_ns).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
     }
 
-    /// The steps that turn the remaining samples into frames.
+    /// The last steps of the conversion, which encode the remaining samples for the ingesters.
     fn store(
         &mut self,
         samples: usize,
@@ -219,17 +221,18 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Applies the tenant's rate limit, which admits or refuses the whole request. `estimate` is this profile's part of the request's
-    /// estimated size.
+    /// Applies the tenant's rate limit, which admits or refuses the whole request. `estimate` is the size that was assumed for this profile
+    /// when the request's total size was estimated.
     fn limit_rate(&self, estimate: u64) -> Result<(), NotStored> {
         let Request { tenant, limits, rate_bytes, rate_decision, .. } = self.request;
         let limiter = &self.tools.limiter;
         let rate = limits.rate;
         let bytes = rate_bytes.unwrap_or(self.tally.bytes);
-        // The first profile to arrive here charges the whole request. The other profiles reuse its decision.
+        // The first profile that gets here counts the whole request against the rate limit. The other profiles of the request reuse that
+        // decision.
         if rate_decision.get_or_init(|| limiter.take(tenant, rate, bytes)).is_ok() {
-            // The estimate comes from the gzip trailer, which understates nested gzip and gzip with several members. Charge the
-            // difference, so that such input cannot bypass the limit.
+            // The size estimate comes from the gzip trailer, which is too low for nested or concatenated gzip streams. Count the difference
+            // against the rate limit, so that such input cannot bypass it.
             if rate_bytes.is_some() && self.tally.bytes > estimate {
                 limiter.overdraw(tenant, rate, self.tally.bytes - estimate);
             }
@@ -261,8 +264,8 @@ impl Pipeline<'_> {
     fn validate(&mut self) -> Result<Language, NotStored> {
         let language = self.decoder.language(&self.job.labels);
         let mut limits = self.request.limits.for_arrival_at(self.tools.clock.unix_nanos());
-        // A long recording is split into many profiles. Widen the accepted time window by the recording's length, so that its first
-        // profiles are not refused as too old.
+        // A long recording, such as a JFR file, is split into many profiles. Widen the accepted time window by the recording's length, so
+        // that its first profiles are not refused as too old.
         if !limits.reject_older_than.is_zero() {
             limits.reject_older_than = limits.reject_older_than.saturating_add(self.request.recording_span);
         }
@@ -347,7 +350,8 @@ impl Pipeline<'_> {
         let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
-            // Remove the hidden label `__states__` for now, so that it does not count against the label limits.
+            // Remove the hidden label `__states__`, which lists the sample types that are averaged over time, during the checks. It must
+            // not count against the label limits.
             set(&mut group.labels, label_name::STATES, None);
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::SAMPLED, Some("true"));
@@ -372,8 +376,8 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Returns the value of the label `__states__`: the sample types that are averaged over time because the client declares them as
-    /// states.
+    /// Returns the value of the label `__states__`: the sample types that are averaged over time at the client's request, instead of added
+    /// up.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
         let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty());
@@ -382,8 +386,8 @@ impl Pipeline<'_> {
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
 
-    /// Removes sample labels that are only noise, applies `drop_thread_labels`, and truncates long values. It runs before the labels are
-    /// checked, so that the removed labels do not count against limits.
+    /// Removes sample labels that are never stored because they carry no useful information, applies `drop_thread_labels`, and truncates
+    /// long values. It runs before the labels are checked, so that the removed labels do not count against limits.
     fn tidy_sample_labels(&self, split: &mut Split) {
         let limits = &self.request.limits;
         let unwanted = SampleLabelFilter::unwanted(&self.job.labels, limits.drops_thread_labels);
@@ -393,7 +397,8 @@ impl Pipeline<'_> {
         }
     }
 
-    /// Checks the numbers of active series and services. Groups that become equal without their thread labels are merged in the frame.
+    /// Checks the tenant's limits on active series and services. Near the series limit, it removes labels such as `thread.id`. Series that
+    /// then have equal labels are merged when the profile is encoded.
     fn limit_series(&mut self, split: &mut Split, samples: usize) -> Result<(), NotStored> {
         let tenant = &self.request.tenant;
         let limits = self.request.limits.series;
@@ -432,8 +437,8 @@ impl Pipeline<'_> {
         let to_append = |frame: Frame| AppendFrame {
             encoded: encoded(&frame),
             shard_key,
-            // Keep the decoded frame only if the request has a single profile. The decoded frames of many profiles would take too much
-            // memory.
+            // Pass the decoded form along with the encoded profile only if the request has a single profile. The decoded forms of many
+            // profiles would take too much memory.
             decoded: self.job.is_alone.then(|| Arc::new(frame)),
         };
         Ok(PreparedProfile {

@@ -27,10 +27,10 @@ use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, PushSeries, RawProfile};
 
-/// `distributor.push.timeout` applies to this many bytes of encoded frames. A larger push gets a multiple of the timeout.
+/// `distributor.push.timeout` applies to this many bytes of encoded profiles. A larger push gets a multiple of the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
-/// The service of the first profile, which represents the request in `/api/v1/discarded`.
+/// The service of the request's first profile. If the whole request is refused, `/api/v1/discarded` lists it under this service.
 fn service_of(jobs: &[ProfileJob]) -> &str {
     jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }
@@ -61,7 +61,8 @@ impl Distributor {
         if is_only_idle { Ok(PushReport::default()) } else { report }
     }
 
-    /// Takes a request through all steps: check its limits, prepare each profile, store the frames, and collect the failures.
+    /// Takes a request through all steps: check its limits, prepare each profile, send the profiles to the ingesters, and collect the
+    /// failures.
     async fn push_each(
         &self,
         tenant: &TenantId,
@@ -81,8 +82,8 @@ impl Distributor {
         let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
         let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
         request.recording_span = recording_span;
-        // The rate limit admits or refuses a request as a whole, before all of its profiles are decompressed, so it needs an estimate. A
-        // request with a single profile needs none, because its exact size is known before the check.
+        // The rate limit admits or refuses a request as a whole, before all its profiles are decompressed. So it needs an estimate of the
+        // request's size. A request with a single profile needs no estimate, because its exact size is known before the check.
         request.rate_bytes =
             (jobs.len() > 1).then(|| jobs.iter().map(|job| request.rate_estimate(&job.content, &job.labels)).sum());
         let request = Arc::new(request);
@@ -115,7 +116,8 @@ impl Distributor {
             }
         }
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
-        // `names` has no entries for the idle profiles, which come last, so `zip` leaves their outcomes out of the report.
+        // The decoder may have added empty profiles for idle processes at the end. `names` has no entries for them, so `zip` leaves their
+        // outcomes out of the report.
         Ok(PushReport::new(names.into_iter().zip(outcomes), rate_wait))
     }
 
@@ -175,13 +177,15 @@ impl Distributor {
             .await
     }
 
-    /// Sends all frames in one append, and returns one outcome per profile. A profile without frames or samples succeeds.
+    /// Sends all frames (the encoded profiles, one per service) to the ingester in one call, and returns one outcome per profile. A profile
+    /// without frames or samples succeeds.
     async fn store(
         &self,
         tenant: &TenantId,
         prepared: Vec<Result<Option<PreparedProfile>, PushError>>,
     ) -> Vec<Outcome> {
-        // The ingester answers with one outcome per frame. Remember how many frames each profile has, to map the outcomes back.
+        // A profile is encoded as one frame per service, and the ingester answers with one outcome per frame. Remember how many frames each
+        // profile has, to map the outcomes back.
         let mut frames = Vec::new();
         let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
@@ -203,11 +207,13 @@ impl Distributor {
         counts.into_iter().map(|count| outcome(count?)).collect()
     }
 
-    /// Returns one outcome per frame. If the whole call fails, every frame gets its error.
+    /// Sends encoded profiles (frames) to the ingester, and returns one outcome per frame. If the whole call fails, every frame gets its
+    /// error.
     async fn append(&self, request: AppendRequest) -> Vec<Result<(), StatusError>> {
         let tenant = request.tenant.clone();
         let count = request.frames.len();
-        // A push that times out may still be stored, so a large file must not time out merely for its size.
+        // Scale the timeout with the size of the push. A push that times out may still be stored, which leaves the client unsure, so size
+        // alone must not cause a timeout.
         let bytes: usize = request.frames.iter().map(|frame| frame.encoded.len()).sum();
         let periods = u32::try_from(bytes.div_ceil(BYTES_PER_TIMEOUT).max(1)).unwrap_or(u32::MAX);
         let timeout = self.config.push_timeout.saturating_mul(periods);
@@ -224,7 +230,7 @@ impl Distributor {
         match answer {
             Ok(outcomes) => outcomes.into_iter().map(to_client_error).collect(),
             Err(error) => {
-                tracing::warn!(%tenant, profiles = count, code = %error.code, error = %error, "profiles not stored");
+                tracing::warn!(%tenant, profiles = count, code = %error.code, error = %error, "the ingester did not store some profiles of a push");
                 vec![to_client_error(Err(error)); count]
             }
         }

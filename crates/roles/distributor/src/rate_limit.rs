@@ -24,8 +24,8 @@ pub(crate) struct RateLimiter {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    /// The debt of a request that was larger than the bucket. Tokens that would overflow the bucket repay it. Until then, other oversized
-    /// requests are refused.
+    /// The bytes by which an admitted request exceeded the size of the token bucket. This debt is repaid from tokens that arrive while the
+    /// bucket is full. Until it is repaid, other oversized requests are refused.
     owed: f64,
     at: Duration,
 }

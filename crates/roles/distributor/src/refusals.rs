@@ -40,7 +40,8 @@ pub(crate) type Refusal = pushes::Refusal<Reason>;
 fn find_outcome(refusal: &Refusal) -> Outcome {
     match refusal.reason {
         _ if refusal.profiles == 0 => Outcome::Stored,
-        // For this reason, bytes are counted only if nothing of the file was stored. So 0 bytes means that the rest was stored.
+        // With `PartlyLeftOut`, bytes are counted only if no part of the file was stored. So 0 bytes means that the rest of the file was
+        // stored.
         Reason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
         Reason::PartlyLeftOut
         | Reason::NegativeValues
@@ -63,7 +64,7 @@ type Entries = Arc<Mutex<VecDeque<Refusal>>>;
 /// The tenants with refusals, and the order in which they last had one.
 #[derive(Default)]
 struct RecentTenants {
-    /// Each tenant's key in `order`, and its entries.
+    /// For each tenant: its key in the map `order`, and its list of recent refusals.
     entries: HashMap<TenantLife, (u64, Entries)>,
     order: BTreeMap<u64, TenantLife>,
 }
@@ -106,15 +107,16 @@ impl Refusals {
         // The removed entries are freed here, after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(&self.lives.current(tenant));
         let mut kept = kept.lock();
-        // An entry with 0 profiles is a note about a dropped part. It tends to recur with every push, so keep only the latest per reason
-        // and service.
+        // An entry with 0 profiles only notes that a part of a profile was dropped. Such a note tends to recur with every push, so keep
+        // only the latest per reason and service.
         if refusal.profiles == 0 {
             kept.retain(|one| {
                 one.profiles > 0 || one.reason != refusal.reason || one.service_name != refusal.service_name
             });
         }
         if kept.len() >= REFUSALS_MAX {
-            // If notes fill half of the list, evict the oldest note, so that the notes of many services do not displace the real refusals.
+            // Entries with 0 profiles are only notes about dropped parts. If they fill half of the list, evict the oldest note, so that the
+            // notes of many services do not displace real refusals.
             let is_note = |one: &Refusal| one.profiles == 0;
             let has_many_notes = kept.iter().filter(|one| is_note(one)).count() >= REFUSALS_MAX / 2;
             let oldest = if has_many_notes { kept.iter().position(is_note) } else { None };

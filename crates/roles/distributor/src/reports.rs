@@ -1,5 +1,5 @@
-//! Serves `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has only its own part of the data, so the
-//! process that serves a request calls all distributors.
+//! Serves `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has data only about the pushes that it
+//! handled, so the process that serves a request calls all distributors.
 
 use std::sync::Arc;
 

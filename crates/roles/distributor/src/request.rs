@@ -33,8 +33,9 @@ pub(crate) struct ProfileJob {
     pub(crate) is_alone: bool,
 }
 
-/// Returns the time between the first and the last profile of a recording, or zero if the request is not a recording. The decoder gives all
-/// profiles of a recording the same id. They all pass `reject_older_than` if the last profile does.
+/// Returns the time between the first and the last profile of a recording, such as a JFR file that was split into many profiles. The
+/// profiles of a recording all have the same id; for other requests, the result is zero. The caller adds this time to `reject_older_than`,
+/// so that all profiles pass if the last one does.
 pub(crate) fn recording_span(jobs: &[ProfileJob]) -> Duration {
     let time = |job: &ProfileJob| match &job.content {
         Content::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
@@ -52,9 +53,10 @@ pub(crate) struct Request {
     pub(crate) limits: PushLimits,
     pub(crate) rules: PushRules,
     pub(crate) usage: UsageRules,
-    /// The length of the recording that the request contains, or zero; see [`recording_span`].
+    /// The time covered by the recording (such as a JFR file) that the request contains, or zero; see [`recording_span`].
     pub(crate) recording_span: Duration,
-    /// The sum of [`Request::rate_estimate`] if the request has several profiles. A single profile is charged its exact size.
+    /// The estimated size of the request for the rate limit: the sum of [`Request::rate_estimate`] over its profiles. `None` for a single
+    /// profile, whose exact size is used.
     pub(crate) rate_bytes: Option<u64>,
     /// The decision of the rate limit, with the time to wait after a refusal. One decision applies to all profiles of the request.
     /// Otherwise, the first profiles of a large request would use up the burst at each attempt, and the later profiles would never be

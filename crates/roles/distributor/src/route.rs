@@ -1,4 +1,4 @@
-//! Routes frames to the ingesters that own their services (docs/design/pushes.md#routing).
+//! Routes frames (encoded profiles) to the ingesters that own their services (docs/design/pushes.md#routing).
 //!
 //! A frame goes to the next ingester only if it was certainly not stored. After an unclear outcome, it is sent once more to the same
 //! ingester, which recognises its id if it has stored it. If that fails too, the client gets an error and may retry.
@@ -22,7 +22,7 @@ use crate::DistributorConfig;
 use crate::distributors::Distributors;
 use crate::shard_rates::ShardRates;
 
-/// Maximum number of ingesters that are tried for one frame.
+/// Maximum number of ingesters that are tried for one encoded profile.
 const INGESTERS_MAX: usize = 3;
 
 /// The dependencies of [`RoutedIngesters`].
@@ -43,7 +43,7 @@ impl std::fmt::Debug for RouteDeps {
     }
 }
 
-/// Implements the append API of one ingester by routing frames to all ingesters of a cluster.
+/// Accepts encoded profiles through the same API as a single ingester, and routes each to the right ingester of a cluster.
 pub struct RoutedIngesters {
     members: Arc<dyn AppendTargets>,
     tenant_rates: ShardRates,
@@ -59,15 +59,15 @@ impl std::fmt::Debug for RoutedIngesters {
 
 type Outcome = Result<(), StatusError>;
 
-/// A frame that has no final outcome yet.
+/// An encoded profile (a frame) that has no final outcome yet.
 struct PendingFrame {
     /// The index of the frame in the request.
     at: usize,
     frame: Bytes,
     candidates: Arc<[Member<dyn IngesterAppendApi>]>,
-    /// The index of the candidate to try first.
+    /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
-    /// The number of candidates that have refused the frame.
+    /// The number of ingesters that have refused this profile so far.
     refusals: usize,
 }
 
@@ -79,15 +79,15 @@ impl PendingFrame {
     }
 }
 
-/// The ingesters for a service. The first `shards` members share its series. The others are their neighbours in the ring, which serve as
-/// fallbacks.
+/// The ingesters for a service. The service's series are divided among the first `shards` of them. The others are their neighbours on the
+/// hash ring, which serve as fallbacks.
 struct Candidates {
     members: Arc<[Member<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 
 impl Candidates {
-    /// The index of the shard that owns a series.
+    /// Returns the index of the ingester to try first for the series whose labels have this hash.
     fn first(&self, labels_hash: u64) -> usize {
         let shards = self.shards.min(self.members.len()).max(1);
         (labels_hash % shards as u64) as usize
@@ -121,14 +121,15 @@ impl RoutedIngesters {
         Self { members, tenant_rates, service_rates, passed_on }
     }
 
-    /// Chooses the candidate ingesters for each frame. Also returns one slot per frame for its outcome, which is already filled if the
-    /// frame's header is invalid.
+    /// Chooses the candidate ingesters for each frame (an encoded profile). Also returns one slot per frame for its outcome, which is
+    /// already filled if the frame's header is invalid.
     fn pending(&self, request: AppendRequest) -> (Vec<PendingFrame>, Vec<Option<Outcome>>) {
         let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
         let bytes = frames.iter().map(|frame| frame.encoded.len() as u64).sum();
         let tenant_needs = self.tenant_rates.tenant_shards(&tenant, bytes);
-        // Frames of one service usually have the same candidates, so search the ring once per service and numbers of shards.
+        // Profiles of one service usually go to the same ingesters, so cache the lookups. The key is the service, and the numbers of
+        // ingesters over which the tenant and the service are spread.
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
         for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
@@ -143,7 +144,7 @@ impl RoutedIngesters {
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
             let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
-            // Request more members than shards, so that even the last shard has fallback ingesters after it.
+            // Request more ingesters than the service is spread over, so that even the last of those has fallbacks after it.
             let candidates =
                 known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
                     members: self
@@ -158,7 +159,8 @@ impl RoutedIngesters {
         (pending, outcomes)
     }
 
-    /// Makes one call per ingester, concurrently, and returns each frame with its outcome. A frame without a candidate gets `unavailable`.
+    /// Makes one call per ingester, concurrently, and returns each frame (an encoded profile) with its outcome. A frame for which no
+    /// ingester is available gets `unavailable`.
     async fn send_round(&self, tenant: &TenantId, pending: Vec<PendingFrame>) -> Vec<(PendingFrame, Outcome)> {
         let mut settled = Vec::new();
         let mut groups: BTreeMap<String, (Arc<dyn IngesterAppendApi>, Vec<PendingFrame>)> = BTreeMap::new();
@@ -186,7 +188,8 @@ impl RoutedIngesters {
     }
 }
 
-/// Appends the frames to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per frame.
+/// Sends the frames (encoded profiles) to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per
+/// frame.
 async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {
@@ -197,7 +200,7 @@ async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frame
     let second = append(api, tenant, again.iter().map(|at| frames[*at].clone()).collect()).await;
     let mut outcomes = first;
     for (at, outcome) in again.into_iter().zip(second) {
-        // The first attempt may have stored the frame. So report a failed retry as `unavailable`, which keeps the frame from going to
+        // The first attempt may have stored the profile. So report a failed retry as `unavailable`, which keeps the profile from going to
         // another ingester.
         outcomes[at] = outcome.map_err(|error| StatusError::unavailable(error.message));
     }
@@ -218,12 +221,12 @@ async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Byte
     }
 }
 
-/// Whether the ingester declined the frame without storing it, so that another ingester may be tried.
+/// Whether the ingester declined the profile without storing it, so that another ingester may be tried.
 fn is_refusal(error: &StatusError) -> bool {
     matches!(error.code, ErrorCode::ResourceExhausted | ErrorCode::FailedPrecondition)
 }
 
-/// Whether the error guarantees that the frame was not stored, because it was refused or is invalid.
+/// Whether the error guarantees that the profile was not stored, because it was refused or is invalid.
 fn is_definite(error: &StatusError) -> bool {
     is_refusal(error) || matches!(error.code, ErrorCode::InvalidArgument | ErrorCode::DataLoss)
 }
@@ -232,7 +235,7 @@ fn no_ingester_error() -> StatusError {
     StatusError::unavailable("no ingester is accepting pushes at the moment: try again")
 }
 
-/// Converts `failed_precondition` to `unavailable`, because it is not the client's fault if no ingester accepted the frame.
+/// Converts `failed_precondition` to `unavailable`, because it is not the client's fault if no ingester accepted the profile.
 pub(crate) fn to_client_error(outcome: Outcome) -> Outcome {
     outcome.map_err(|error| match error.code {
         ErrorCode::FailedPrecondition => StatusError::unavailable(error.message),
@@ -246,7 +249,8 @@ impl IngesterAppendApi for RoutedIngesters {
         self.members.wait_until_writable().await;
         let tenant = request.tenant.clone();
         let (mut pending, mut outcomes) = self.pending(request);
-        // Each round settles a frame or moves it to its next candidate, so there are at most `INGESTERS_MAX` rounds.
+        // In each round, a profile either gets its final outcome or moves on to its next ingester. So there are at most `INGESTERS_MAX`
+        // rounds.
         while !pending.is_empty() {
             let settled = self.send_round(&tenant, std::mem::take(&mut pending)).await;
             for (mut one, outcome) in settled {

@@ -59,7 +59,7 @@ async fn export(
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
-    // The blocking thread does not inherit the request's memory account, so pass it along.
+    // The blocking thread does not inherit the record of the request's memory use, so pass it along.
     let memory = RequestMemory::current();
     let batch =
         flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))
@@ -100,7 +100,8 @@ pub fn read_otlp(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, Str
 }
 
 impl From<PushRequest> for PushBatch {
-    /// Drops the client's annotations, because only the server sets them (docs/compatibility/ingest.md#order-of-the-steps).
+    /// Converts the request to a batch. Drops the annotations (metadata of profiles) that the client sent, because only the server sets
+    /// them (docs/compatibility/ingest.md#order-of-the-steps).
     fn from(request: PushRequest) -> Self {
         let series = request.series.into_iter().map(|series| PushSeries {
             labels: series.labels.into_iter().map(|label| (label.name, label.value)).collect(),

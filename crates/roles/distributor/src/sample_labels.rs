@@ -29,8 +29,8 @@ impl<'a> SampleLabelFilter<'a> {
         }
     }
 
-    /// Whether the label is selected. A label that is set on the whole push is never selected, whatever its name, because it distinguishes
-    /// processes.
+    /// Whether the label is selected. A label that is set on the whole push is never selected, whatever its name, because such a label may
+    /// be needed to tell processes apart.
     pub(crate) fn contains(&self, name: &str) -> bool {
         let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
         self.meanings.iter().any(|meaning| meaning.has(name)) && !is_of_push()

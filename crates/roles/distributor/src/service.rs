@@ -27,7 +27,7 @@ pub struct DistributorDeps {
     pub clock: SharedClock,
     /// Limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,
-    /// Receives the profile frames: a local ingester, or the router to the ingesters of a cluster.
+    /// Receives the encoded profiles: a local ingester, or the router to the ingesters of a cluster.
     pub ingester: Arc<dyn IngesterAppendApi>,
     /// The number of distributors that share a tenant's rate limit.
     pub distributors: Distributors,

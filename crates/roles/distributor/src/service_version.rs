@@ -1,4 +1,5 @@
-//! Writes the version of a service into the build ids of its mappings (docs/compatibility/ingest.md#source-code-labels).
+//! Writes the version of a service (the location of its source code) into the build id of each mapping (loaded binary) of a profile
+//! (docs/compatibility/ingest.md#source-code-labels).
 
 use flamelake_pprof::frame::Frame;
 
@@ -22,7 +23,7 @@ impl<'a> ServiceVersion<'a> {
         (found != Self::default()).then_some(found)
     }
 
-    /// Replaces the build id of each mapping with a JSON object that contains both the build id and the version.
+    /// Replaces the build id of each mapping (a loaded binary) with a JSON object that contains both the build id and the version.
     pub(crate) fn write_into(self, frame: &mut Frame) {
         for at in 0..frame.mappings.len() {
             let json = self.json(frame.strings.get(frame.mappings[at].build_id));

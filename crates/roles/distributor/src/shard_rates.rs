@@ -1,8 +1,9 @@
 //! Measures the ingestion rate of services or of whole tenants, and derives the number of ingesters that each needs
 //! (docs/design/pushes.md#routing).
 //!
-//! A shard is one ingester's share. When the rate exceeds what the current shards accept, their number doubles to 2, 4, 8 or more. This is
-//! one distributor's estimate. Routing follows the highest estimate of all distributors.
+//! Here, a *shard* is the part of a service's or tenant's pushes that goes to one ingester. When the rate exceeds what the current shards
+//! accept, their number doubles to 2, 4, 8 or more. This is one distributor's estimate. Routing follows the highest estimate of all
+//! distributors.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,11 +17,12 @@ use crate::distributors::Distributors;
 
 /// The time constant of the exponential moving average of a rate.
 const WINDOW_SECONDS: f64 = 60.0;
-/// Maximum number of measured services. Further services are not spread.
+/// Maximum number of services whose push rate is measured. Further services are not spread over several ingesters.
 const SERVICES_MAX: usize = 100_000;
 /// Minimum time between sweeps, which remove quiet services when the table is full.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
-/// The number of shards falls only when their capacity exceeds the rate by this factor. This hysteresis keeps the number from oscillating.
+/// A service goes back to fewer ingesters only when its current ingesters could accept this many times its push rate. This hysteresis keeps
+/// their number from oscillating.
 const SHRINK_BELOW: f64 = 4.0;
 const SHARDS_MAX: u32 = 1 << 10;
 
@@ -30,7 +32,7 @@ const SHARDS_MAX: u32 = 1 << 10;
 pub(crate) struct ShardRates {
     clock: SharedClock,
     distributors: Distributors,
-    /// The rate in bytes per second that one shard accepts. 0 = services are never spread.
+    /// The push rate, in bytes per second, that one ingester accepts for one service. 0 = services are never spread over several ingesters.
     bytes_per_shard: f64,
     spread: IntGauge,
     services: Mutex<RateTable>,
@@ -82,7 +84,7 @@ impl ShardRates {
         (self.bytes_per_shard > 0.0).then(|| self.shards(tenant, "", bytes))
     }
 
-    /// Records pushed bytes of a service. Returns its current number of shards, which is a power of two.
+    /// Records pushed bytes of a service. Returns the number of ingesters over which it is now spread, which is a power of two.
     pub(crate) fn shards(&self, tenant: &TenantId, service: &str, bytes: u64) -> usize {
         if self.bytes_per_shard <= 0.0 {
             return 1;
@@ -117,7 +119,7 @@ impl RateTable {
         self.by_tenant.get_mut(tenant)?.get_mut(service)
     }
 
-    /// Removes the services whose rate is far below the threshold for spreading.
+    /// Stops tracking the services whose push rate is far too low to need several ingesters.
     fn sweep(&mut self, now: Duration, rates: &ShardRates) {
         if now.saturating_sub(self.swept_at) < SWEEP_EVERY {
             return;

@@ -1,4 +1,5 @@
-//! Finds the usage groups of a profile, and decides whether sampling keeps it (docs/ingest.md#usage-groups-and-sampling).
+//! Finds the usage groups (named sets of profiles) to which a profile belongs, and decides whether sampling keeps it
+//! (docs/ingest.md#usage-groups-and-sampling).
 
 use flamelake_config::Limits;
 use flamelake_formats::Content;
@@ -8,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::labels;
 
-/// The usage groups and sampling rules of a tenant. Cheap to clone.
+/// The usage groups (named sets of profiles, selected by labels) and the sampling rules of a tenant. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageRules {
     groups: UsageGroups,
@@ -22,7 +23,7 @@ pub(crate) enum SamplingDecision {
     Kept,
     /// A sampling rule applies and keeps the profile. The value is its annotation `pyroscope.ingest.sampled`.
     Sampled(String),
-    /// Only the totals of the profile are stored.
+    /// The profile's stacks are dropped, and only its total values are stored.
     Stripped,
     /// The profile is not stored, and the push succeeds.
     Dropped,
@@ -33,7 +34,7 @@ impl UsageRules {
         Self { groups: limits.distributor_usage_groups.clone(), sampling: limits.distributor_sampling.clone() }
     }
 
-    /// The groups that match the labels, or `None` if the tenant has no groups.
+    /// The usage groups (named sets of profiles) that match the labels, or `None` if the tenant has no groups.
     pub(crate) fn groups(&self, labels: &[(String, String)]) -> Option<Vec<UsageGroup>> {
         (!self.groups.is_empty()).then(|| self.groups.matching(labels))
     }

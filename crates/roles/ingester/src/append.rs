@@ -1,4 +1,5 @@
-//! The write path: open the tenant's mark, reserve memory, deduplicate, write the log, apply to the head, acknowledge.
+//! The write path. A push opens the tenant's mark, reserves memory and is deduplicated. It is then written to the write-ahead log, added to
+//! the head (the recent rows in memory) and acknowledged.
 //!
 //! A *mark* is an entry in the tenant's catalog that directs queries to this ingester (see `marks.rs`). A log is *sealed* when another
 //! process has closed it permanently, in order to recover its rows.
@@ -21,15 +22,17 @@ use crate::head::memory::Reservation;
 use crate::marks::{self, MarkGuard};
 use crate::shared::IngesterState;
 
-/// Upper estimate of the head memory per byte of an encoded frame. Varints become fixed-width columns, and new symbols are indexed.
+/// Upper estimate of how many bytes of memory one byte of an encoded profile needs once its rows are stored. Varints become fixed-width
+/// columns, and new symbols are indexed.
 const HEAD_BYTES_PER_FRAME_BYTE: u64 = 6;
 
-/// How long a push waits for a new log after it has found the current one sealed.
+/// How long a push waits for a new write-ahead log after it has found the current one sealed (permanently closed to writes).
 pub(crate) const NEXT_LOG_WAIT: Duration = Duration::from_secs(5);
 
 type Outcome = Result<(), StatusError>;
 
-/// The outcome of each frame of a request, and the name of the log if the write found it sealed.
+/// The outcome of each encoded profile (frame) of a request. If the write failed because another process had closed (sealed) the log, it
+/// also has the name of that log.
 struct AppendResult {
     outcomes: Vec<Outcome>,
     sealed: Option<String>,
@@ -41,16 +44,17 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The log to write to. It is chosen before the mark is opened, because a mark is valid for one log only.
+    /// The write-ahead log to write to. It is chosen before the mark (the catalog entry that directs queries to this ingester) is opened,
+    /// because a mark names one log.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkGuard>,
     _reservation: Reservation,
 }
 
-/// Makes the frames durable and visible to queries. Returns one outcome per frame.
+/// Makes the frames (encoded profiles) durable and visible to queries. Returns one outcome per frame.
 ///
-/// If a peer considered this process dead and sealed its log, the request is retried on the next log. By then the ingester has replayed the
-/// sealed log, so the deduplication prevents any frame from being counted twice.
+/// Another ingester may have considered this process dead and closed (sealed) its write-ahead log. The request is then retried on the next
+/// log. By then this ingester has replayed the sealed log, so the deduplication prevents any frame from being counted twice.
 pub(crate) async fn append(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
     let AppendRequest { tenant, frames } = &request;
     // The first attempt consumes the request. The copy is cheap, because it shares the encoded bytes.
@@ -74,7 +78,8 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     shared.bucket.check_free_space().map_err(|error| StatusError::from_coded(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
-    // Open the mark before writing. Otherwise a query could miss rows that have been acknowledged.
+    // Open the mark (the catalog entry that directs queries to an ingester) before writing. Otherwise a query could miss rows that have
+    // been acknowledged.
     let mark = match &journal {
         Ok(journal) if shared.needs_marks => {
             Some(marks::acquire(shared, &head, &journal.log_name()).await.map_err(to_status)?)
@@ -82,7 +87,7 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
         _ => None,
     };
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
-    // Reserve before writing, because a frame that is in the log can no longer be refused.
+    // Reserve memory before writing, because a profile that is in the write-ahead log can no longer be refused.
     let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
         shared.flush_requested.notify_one();
@@ -105,14 +110,16 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     let tenant = batch.tenant.clone();
     let was_half_full = shared.half_full_log().is_some();
     let (written, sealed) = write(shared, batch).instrument(span).await;
-    // Wake the flush task now, because a small log could fill its other half before the next periodic check.
+    // This write has made the log half full. Wake the flush task now, because a small log could fill up completely before the next periodic
+    // check.
     if !was_half_full && shared.half_full_log().is_some() {
         shared.flush_requested.notify_one();
     }
     if written.is_ok() {
         trace_until_flushed(shared, &tenant);
     }
-    // Wait for duplicates only after this request's own write. Two requests that share frames could otherwise wait for each other.
+    // Wait for other requests that are writing the same profiles only after this request's own write. Otherwise two requests with common
+    // profiles could wait for each other.
     let mut settled = Vec::with_capacity(outcomes.len());
     for outcome in outcomes {
         settled.push(match outcome {
@@ -131,7 +138,7 @@ fn trace_until_flushed(shared: &IngesterState, tenant: &TenantId) {
     }
 }
 
-/// The deduplication result for one frame of a request, which determines where its outcome comes from.
+/// The deduplication result for one encoded profile (frame) of a request, which determines where its outcome comes from.
 enum FrameState {
     /// The frame is new, and gets the outcome of this request's write.
     First,
@@ -152,7 +159,7 @@ fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> Frame
     };
     match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id)) {
         DedupStatus::First(ticket) => {
-            // Keeping the decoded frame saves decoding it again when it is applied to the head.
+            // Keep the decoded form of the profile. This saves decoding it again when its rows are added to memory after the log write.
             let kept = frame.decoded.and_then(|decoded| shared.decoded_budget.try_keep(decoded, frame.encoded.len()));
             batch.decoded.push(kept);
             batch.frames.push(frame.encoded);
@@ -170,7 +177,7 @@ fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> Frame
     }
 }
 
-/// Writes the batch to the log. Also returns the name of the log if it is sealed.
+/// Writes the batch to the log. Also returns the name of the log if another process has closed (sealed) it.
 ///
 /// The write runs in its own task, so that it records its outcome even if the caller is cancelled. Retries of the same profiles wait for
 /// that outcome.
@@ -187,7 +194,8 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
             }
             Err(error) => Err(error),
         };
-        // The rows are now in the head or the write has failed, so this push no longer has to keep the catalog mark open.
+        // The rows are now in memory, or the write has failed. So this push no longer has to protect the mark (the catalog entry that
+        // directs queries to this ingester) from being closed.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

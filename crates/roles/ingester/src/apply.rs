@@ -1,4 +1,4 @@
-//! Applies durable log segments to the head, which makes their rows visible to queries.
+//! Adds the rows of durable write-ahead log segments to the head (the recent rows in memory), which makes them visible to queries.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -18,33 +18,34 @@ use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
 
-/// Adds durable log segments to the head. The journal calls it in the order of the segments' sequence numbers.
+/// Adds durable log segments to the head (the recent rows in memory). The write-ahead log calls it in the order of the segments' sequence
+/// numbers.
 #[derive(Debug)]
 pub(crate) struct HeadApplier {
     head: Arc<Head>,
     clock: SharedClock,
     metrics: Arc<Metrics>,
-    /// When a tenant's open generation reaches this size, `flush_requested` is notified.
+    /// When a tenant's unflushed rows from the current log reach this size, `flush_requested` is notified.
     flush_bytes: u64,
     flush_requested: Arc<Notify>,
     scratch: Mutex<AppendBuffers>,
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
-/// Tracks how much of one of this process's own logs has been applied to the head.
+/// Tracks how much of one of this process's own logs has been applied to the head (the recent rows in memory).
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedEpoch {
     pub(crate) log: String,
-    /// The sequence number of the last segment that is in the head. All earlier segments are in the head too.
+    /// The sequence number of the last log segment whose rows have been added to memory. All earlier segments have been added too.
     pub(crate) seq: u64,
-    /// The segments without rows. The log purge at the end of a delete writes an empty segment, so that all earlier segments can be
-    /// removed.
+    /// The sequence numbers of the log segments without rows. At the end of a delete request, the ingester writes an empty segment, so that
+    /// all earlier segments can be removed.
     empty: BTreeSet<u64>,
 }
 
 impl AppliedEpoch {
-    /// Returns the last segment up to `seq` that has rows. The log may be deleted only up to that segment. No watermark covers an empty
-    /// segment, so a replay would report the log as damaged if such a segment were missing.
+    /// Returns the last log segment up to `seq` that has rows. The log may be deleted only up to that segment. A later, empty segment is
+    /// not recorded as stored in any tenant's blocks. If it were missing, a replay would report the log as damaged.
     pub(crate) fn last_segment_with_rows(&self, seq: u64) -> u64 {
         (0..=seq).rev().find(|seq| !self.empty.contains(seq)).unwrap_or(0)
     }
@@ -63,10 +64,11 @@ impl Apply for HeadApplier {
             );
             return;
         };
-        // Group the frames by tenant, so that a query sees all of a tenant's rows in this segment or none of them.
+        // Group the profiles by tenant, so that a query sees all of a tenant's rows in this log segment or none of them.
         let mut by_tenant: Vec<(TenantId, Vec<Arc<Frame>>)> = Vec::new();
         for (entry, attachment) in entries {
-            // A distributor in the same process may have attached the decoded frames. Only frames without an attachment need decoding.
+            // A distributor in the same process may have attached the profiles in decoded form to the log entry. Only the other profiles
+            // need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
             let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {
@@ -105,7 +107,7 @@ impl HeadApplier {
         self.epochs.lock().clone()
     }
 
-    /// Stops tracking a log that has ended, is covered by blocks and has been deleted.
+    /// Stops tracking a write-ahead log that was closed and then deleted after all its rows were stored in blocks.
     pub(crate) fn forget_epoch(&self, log: &str) {
         self.epochs.lock().retain(|epoch| epoch.log != log);
     }
@@ -119,7 +121,8 @@ impl HeadApplier {
             let memory = &self.head.memory;
             let held_before = self.head.memory.used_bytes();
             let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
-            // Notify only when a threshold is crossed, because a failed flush is retried with its own backoff.
+            // Notify the flush task only when the size crosses the threshold, not on every write above it. A failed flush is retried with
+            // its own backoff.
             let became_large = size.start < self.flush_bytes && size.end >= self.flush_bytes;
             if became_large || (held_before..memory.used_bytes()).contains(&memory.near_full_bytes()) {
                 self.flush_requested.notify_one();
@@ -128,8 +131,8 @@ impl HeadApplier {
         }
     }
 
-    /// Decodes a logged frame. A failure means a bug or a damaged log, so the frame is reported and skipped, and the other frames are
-    /// applied.
+    /// Decodes a frame (an encoded profile) from the write-ahead log. A failure means a bug or a damaged log, so the frame is reported and
+    /// skipped, and the other frames are applied.
     pub(crate) fn decode(&self, tenant: &TenantId, bytes: &Bytes) -> Option<Frame> {
         Frame::decode(bytes)
             .inspect_err(|error| {

@@ -27,14 +27,15 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
-    /// Creates an empty builder whose blocks continue from the log watermarks in the catalog `state`.
+    /// Creates an empty builder. Its blocks continue each write-ahead log after the last segment that the catalog `state` already has in
+    /// blocks.
     pub fn new(tenant: &TenantId, state: &CatalogState) -> Result<Self, IngesterError> {
         let head = Head::new(MemoryAccount::new(u64::MAX), 1, IngesterConfig::default().partition_stacks_max);
         Ok(Self { own: head.open_tenant(tenant, state.version, &state.covered)?, head, seen: HashSet::new() })
     }
 
-    /// Adds the tenant's frames from one log segment. The segments of a log must be added in ascending order. A profile that is in two logs
-    /// is added once.
+    /// Adds the tenant's encoded profiles from one log segment. The segments of a log must be added in ascending order. A profile that is
+    /// in two logs is added once.
     pub fn add(&mut self, log: &str, seq: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
         let tenant = &self.own.tenant;
         let mut scratch = AppendBuffers::default();
@@ -53,8 +54,8 @@ impl BlockBuilder {
         self.head.memory.used_bytes()
     }
 
-    /// Encodes the rows that were added since the last call as blocks, and frees them. The watermarks in `state` must include the blocks
-    /// that earlier calls returned.
+    /// Encodes the rows that were added since the last call as blocks, and frees them. `state` must already record the log segments of the
+    /// blocks that earlier calls returned as stored.
     pub fn take_blocks(
         &self,
         catalog: &CatalogStore,

@@ -13,9 +13,10 @@ flamelake_config::section! {
         /// Age at which a tenant's rows in memory are written into a block. Shorter intervals give more and smaller blocks. Tenants with few
         /// rows can wait for `ingester.small-flush-interval`.
         "ingester.flush-interval" => pub flush_interval: Duration = Duration::from_secs(15 * 60),
-        /// Age at which a tenant's rows are written into a block if they are smaller than 4 MiB. This saves requests. They are written earlier
-        /// if the log is long or memory is low, but not before `ingester.flush-interval`. 0 = 4h if the log is in the bucket and
-        /// `ingester.flush-interval` is at least 15m, and otherwise `ingester.flush-interval`.
+        /// Age at which a tenant's rows are written into a block if they are smaller than 4 MiB in total. Waiting longer saves requests to
+        /// the bucket. The rows are written earlier if the write-ahead log is long or memory is low, but not before
+        /// `ingester.flush-interval`. 0 = 4h if the log is in the bucket and `ingester.flush-interval` is at least 15m, and otherwise
+        /// `ingester.flush-interval`.
         "ingester.small-flush-interval" => pub small_flush_interval: Duration = Duration::ZERO,
         /// Maximum size of a tenant's rows in memory before they are written into a block.
         "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(512 << 20),
@@ -31,8 +32,8 @@ flamelake_config::section! {
         /// How long a single server that stops, or an ingester that leaves the cluster, may take to write its rows into blocks. The rest stays
         /// in its log, and is read by another ingester or at the next start. Set it below the time after which the process is killed.
         "ingester.shutdown-timeout" => pub shutdown_timeout: Duration = Duration::from_secs(120),
-        /// Maximum number of location-tree nodes per service. When a service reaches it, the ingester starts a new symbol table, so that
-        /// constantly changing code cannot fill the memory.
+        /// Maximum number of nodes in the tree that stores a service's call stacks. When a service reaches it, the ingester starts a new
+        /// symbol table, so that constantly changing code cannot fill the memory.
         "ingester.partition-stacks-max" => pub partition_stacks_max: u64 = 4_000_000,
     }
 }

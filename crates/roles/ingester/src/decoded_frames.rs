@@ -1,26 +1,26 @@
-//! Keeps the decoded form of frames that a distributor in this process has pushed. The frames are attached to their log entry, so that they
-//! need not be decoded again when the entry is applied.
+//! Keeps the decoded form of the profiles (frames) that a distributor in this process has pushed. The frames are attached to their log
+//! entry, so that they need not be decoded again when the entry is applied.
 
 use std::sync::Arc;
 
 use flamelake_pprof::frame::Frame;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum total encoded size of the frames that are kept in decoded form. A decoded frame is two to three times as large. Above the limit,
-/// frames are decoded from the log entry, like frames from other processes.
+/// Maximum total encoded size of the profiles (frames) that are kept in decoded form. A decoded frame is two to three times as large. Above
+/// the limit, frames are decoded from the log entry, like frames from other processes.
 const BYTES_MAX: usize = 4 << 20;
 
-/// The attachment of a log entry, with one item per frame of the entry.
+/// The decoded profiles that are attached to an entry of the write-ahead log, with one item per profile of the entry.
 pub(crate) type DecodedFrames = Vec<Option<DecodedFrame>>;
 
-/// A frame that counts against the [`DecodedBudget`] until it is dropped.
+/// A decoded profile that counts against the [`DecodedBudget`] until it is dropped.
 #[derive(Debug)]
 pub(crate) struct DecodedFrame {
     pub(crate) frame: Arc<Frame>,
     _permit: OwnedSemaphorePermit,
 }
 
-/// Limits the memory of decoded frames whose log write is still pending.
+/// Limits the memory of decoded profiles whose log write is still pending.
 #[derive(Debug)]
 pub(crate) struct DecodedBudget(Arc<Semaphore>);
 
@@ -31,7 +31,7 @@ impl Default for DecodedBudget {
 }
 
 impl DecodedBudget {
-    /// Keeps the frame if the budget has room for it.
+    /// Keeps the decoded profile if the budget has room for it.
     pub(crate) fn try_keep(&self, frame: Arc<Frame>, encoded_bytes: usize) -> Option<DecodedFrame> {
         let permit = Arc::clone(&self.0).try_acquire_many_owned(encoded_bytes.try_into().ok()?).ok()?;
         Some(DecodedFrame { frame, _permit: permit })

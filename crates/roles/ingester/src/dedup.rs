@@ -13,8 +13,8 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Identifies a stored profile. It is a hash of the tenant, the tenant's life (which changes when the tenant is removed), the service and
-/// the profile id.
+/// Identifies a stored profile. It is a hash of the tenant, the service and the profile id. It also includes a number that changes when the
+/// tenant is erased and its name is used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DedupKey {
     /// A hash of the tenant alone.
@@ -48,7 +48,7 @@ enum Entry {
 /// The result of looking up a profile's key in the deduplication window at the start of a push.
 #[derive(Debug)]
 pub(crate) enum DedupStatus {
-    /// The key is new. The caller writes the frame and then reports the outcome through the ticket.
+    /// The key is new. The caller writes the profile and then reports the outcome through the ticket.
     First(PushTicket),
     /// The profile is already stored.
     Stored,
@@ -94,8 +94,8 @@ impl StoredKeys {
         self.count += 1;
     }
 
-    /// Removes and returns a key that is older than `window`. Otherwise, if there are more than `ids_max` keys, removes the oldest
-    /// key of the largest tenant.
+    /// Removes and returns a key that is older than `window`. Otherwise, if there are more than `ids_max` keys, removes the oldest key of
+    /// the tenant with the most keys.
     fn pop_excess(&mut self, now: Duration, window: Duration, ids_max: usize) -> Option<DedupKey> {
         let (oldest, tenant) = *self.by_age.first()?;
         if now.saturating_sub(oldest) >= window {
@@ -183,7 +183,7 @@ pub(crate) struct PushTicket {
 }
 
 impl PushTicket {
-    /// Reports that the frame is durable and applied.
+    /// Reports that the profile is durable in the write-ahead log and visible to queries.
     pub(crate) fn mark_stored(mut self, now: Duration) {
         self.settled = true;
         self.window.store(self.key, now);

@@ -10,20 +10,22 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
-/// Registers this ingester in the ring, so that queriers find it.
+/// Registers this ingester in the ring (the cluster's member list), so that queriers find it.
 #[async_trait]
 pub trait Registrar: Send + Sync + std::fmt::Debug {
-    /// Returns once every new query includes this ingester. A peer that sealed the log has also removed this ingester from the ring, so the
-    /// ingester awaits this call before it accepts pushes into a new log.
+    /// Registers this ingester in the cluster again, and returns once every new query includes it. Another ingester that closed (sealed)
+    /// this ingester's write-ahead log has also removed it from the member list. So the ingester awaits this call before it accepts pushes
+    /// into a new log.
     async fn register_again(&self);
 
-    /// Whether queriers contact this ingester only for tenants in whose catalogs it has an open mark. If so, a push must open a mark first.
+    /// Whether queriers contact this ingester only if the tenant's catalog has an entry (a mark) for it. If so, a push must add that entry
+    /// first.
     fn needs_marks(&self) -> bool {
         false
     }
 }
 
-/// The registrar of a single server, which has no ring to register in.
+/// The implementation for a single server, which has no cluster to register in. It does nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoRing;
 
@@ -39,9 +41,9 @@ pub struct IngesterDeps {
     pub bucket: Bucket,
     /// The storage of write-ahead logs.
     pub logs: Arc<dyn LogStore>,
-    /// The catalogs, which list the live blocks and how much of each log they cover.
+    /// The catalogs, which list the live blocks and how much of each write-ahead log is stored in them.
     pub catalog: Arc<CatalogStore>,
-    /// Registers this ingester again after a peer has sealed its log.
+    /// Registers this ingester in the cluster again after another ingester has considered it dead and closed its write-ahead log.
     pub registrar: Arc<dyn Registrar>,
     /// Resolves addresses in query results to function names. With `None`, addresses stay unresolved.
     pub symboliser: Option<Symboliser>,

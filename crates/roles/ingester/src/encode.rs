@@ -14,7 +14,8 @@ use flamelake_symbols::SymbolSource;
 use crate::head::generation::{Generation, PartitionHead};
 use crate::head::rows::Chunk;
 
-/// Encodes the rows above the watermarks of `state`, as one block unless there are very many services. This is CPU-bound.
+/// Encodes the in-memory rows that the catalog `state` does not yet have in blocks. The result is one block, unless there are very many
+/// services. This is CPU-bound.
 pub(crate) fn encode_blocks(
     catalog: &CatalogStore,
     tenant: &TenantId,
@@ -30,7 +31,8 @@ pub(crate) fn encode_blocks(
     partitions(generations, state).chunks(PARTITIONS_MAX).map(write_one).collect()
 }
 
-/// The log ranges of the generations that blocks do not cover yet. Adjacent generations of one log become one range.
+/// Returns the ranges of write-ahead log segments that are in `generations` (batches of in-memory rows) but not yet in blocks. Adjacent
+/// generations of one log become one range.
 pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
     let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for generation in generations {
@@ -41,15 +43,15 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
     by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
 }
 
-/// The rows of a partition that no block covers yet. A peer's recovery or a catalog repair can move the watermark into the middle of a
-/// generation, so these may be only some of its rows.
+/// The in-memory rows of one service that are not yet in any block. These may be only some of the rows in a flushed batch (a generation).
+/// Another ingester's recovery or a catalog repair may already have put the earlier rows into blocks.
 #[derive(Clone, Copy)]
 struct UncoveredRows<'a> {
     head: &'a PartitionHead,
     above: u64,
 }
 
-/// Groups the uncovered rows of all generations into the partitions of the block, by service and symbol table.
+/// Groups the in-memory rows that are not yet in blocks by service and symbol table. Each group becomes one partition of the new block.
 fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<UncoveredRows<'a>>> {
     let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<UncoveredRows<'a>>> = BTreeMap::new();
     for generation in generations {
@@ -73,7 +75,8 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
     groups
 }
 
-/// Streams a partition to the block writer. Series are copied one at a time, because a copy of all of them would be as large as the head.
+/// Streams the rows of one service to the block writer. Series are copied one at a time, because copying all of them at once could double
+/// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
     let mut used_stacks = unmarked_stacks(&*symbols);
@@ -85,7 +88,7 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
         for (series, chunk) in
             head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))
         {
-            // The profiles of a chunk are in log order, so a binary search finds the first uncovered one.
+            // The profiles of a chunk are in log order, so a binary search finds the first one that is not yet in a block.
             let first = chunk.seqs.partition_point(|seq| seq <= above);
             if first == chunk.profiles.len() {
                 continue;
@@ -107,13 +110,13 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     }
 }
 
-/// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first uncovered profile.
+/// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first profile that is not yet in a block.
 fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
-    // Remove retries that arrived after `ingester.dedup-window`: they have the same id, but are in a later segment. Rows with the same id
-    // in one segment are parts of one profile, and are kept.
+    // Remove retries that arrived after `ingester.dedup-window`: they have the same id, but are in a later log segment. Rows with the same
+    // id in one segment are parts of one profile, and are kept.
     order.dedup_by(|(chunk, at), (first, first_at)| {
         chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
     });

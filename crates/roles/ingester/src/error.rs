@@ -5,7 +5,7 @@ use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TenantId};
 /// Why an append, a query, a flush or the start failed.
 #[derive(Debug, thiserror::Error)]
 pub enum IngesterError {
-    /// The head is full and flushing has not made room yet.
+    /// The memory for recent rows (the head) is full, and flushing has not made room yet.
     #[error(
         "the ingester's memory for recent profiles is full ({held} of at most {max} bytes): push again later, or raise ingester.head-bytes-max"
     )]
@@ -24,8 +24,8 @@ pub enum IngesterError {
     /// The first push of this profile failed with this error. A retry that waited for that push gets the same error.
     #[error("{0}")]
     FirstPush(StatusError),
-    /// The query must be planned again. Either rows above its watermarks have been dropped from memory, or its catalog version is older
-    /// than the version that this ingester first loaded.
+    /// The query must be planned again with a newer catalog. Either its catalog version lacks blocks whose rows have already been dropped
+    /// from memory, or it is older than the version that this ingester first loaded.
     #[error(
         "catalog version {version} of tenant {tenant} is too old for this ingester: the query must be retried with a newer catalog version"
     )]
@@ -54,8 +54,8 @@ pub enum IngesterError {
     /// The process is stopping.
     #[error("the ingester is shutting down: push to another ingester, or retry after the restart")]
     ShuttingDown,
-    /// A frame could not be decoded.
-    #[error("cannot decode a profile frame of tenant {tenant}")]
+    /// An encoded profile (a frame) could not be decoded.
+    #[error("cannot decode a profile frame (a profile in the internal encoding) of tenant {tenant}")]
     Frame {
         /// The tenant that sent the frame.
         tenant: TenantId,
@@ -93,10 +93,11 @@ pub enum IngesterError {
         #[source]
         source: flamelake_object_storage::StorageError,
     },
-    /// A purge or a shutdown could not delete a log, because the log still contains rows that were written earlier.
+    /// The last step of a delete request, or a shutdown, could not delete a write-ahead log. The log still contains rows that were written
+    /// earlier.
     #[error("write-ahead log {log} still holds older rows and cannot be deleted yet: try again later")]
     LogNotDeleted {
-        /// The name of the log, `<ingester>/<epoch>`.
+        /// The name of the log, `<ingester>/<epoch>`. The epoch is the id of one log of that ingester.
         log: String,
     },
     /// A background task panicked, which is a bug.
@@ -115,7 +116,7 @@ impl HasErrorCode for IngesterError {
             }
             Self::LogUnreachable { .. } => ErrorCode::Unimplemented,
             Self::FirstPush(error) => error.code,
-            // This code guarantees that the frames were not stored, so a distributor can try another ingester.
+            // This error code tells the distributor that the profiles were certainly not stored, so it can try another ingester.
             Self::StaleCatalog { .. } | Self::ShuttingDown => ErrorCode::FailedPrecondition,
             Self::Frame { .. } => ErrorCode::InvalidArgument,
             Self::Journal(error) => error.code(),

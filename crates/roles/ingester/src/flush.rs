@@ -1,7 +1,7 @@
-//! Writes a tenant's head into a block, or into several if it has very many services.
+//! Writes a tenant's head (the recent rows in memory) into a block, or into several if it has very many services.
 //!
-//! One catalog commit adds the blocks and advances the *watermarks*: for each log, the last segment that blocks cover. A query therefore
-//! finds each row either in the head or in a block, never in both or in neither (promise P2 in ARCHITECTURE.md).
+//! One catalog commit adds the blocks and advances the *watermarks*: for each log, the last segment that is stored in blocks. A query
+//! therefore finds each row either in the head or in a block, never in both or in neither (promise P2 in ARCHITECTURE.md).
 
 use std::sync::Arc;
 
@@ -24,10 +24,11 @@ use crate::shared::IngesterState;
 /// Maximum number of attempts when a commit conflicts with other commits. After that, the flush fails and is retried later.
 const COMMIT_ATTEMPTS_MAX: u32 = 5;
 
-/// Flushes one tenant. Returns once all rows that its head held at the time of the call are in a committed block.
+/// Flushes one tenant. Returns once all rows that it had in memory at the time of the call are in a committed block.
 pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
-    // Take the tracing spans before the open generations are closed, so that the rows of all traced pushes are part of this flush.
+    // Take the tracing spans before the rows to flush are selected. The rows of every push with such a span are then certainly part of this
+    // flush.
     let traces = tenant.traces.take();
     let generations = tenant.close_generations();
     if generations.is_empty() {
@@ -48,7 +49,7 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
             Ok(())
         }
         Err(error) => {
-            // The rows are still in the head, so their spans stay open until the next attempt.
+            // The rows are still only in memory and in the log, so their tracing spans stay open until the next attempt.
             traces.into_iter().for_each(|trace| tenant.traces.track(|| trace));
             shared.metrics.flush_failures_total.inc();
             tenant.retry.lock().record_failure(shared.clock.monotonic());
@@ -57,7 +58,8 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
     }
 }
 
-/// Writes and commits blocks for the generations. Returns a version of the catalog that covers all of them.
+/// Writes the generations (batches of in-memory rows) into blocks, and commits these. Returns a catalog version whose blocks contain all of
+/// the rows.
 async fn commit_blocks(
     shared: &Arc<IngesterState>,
     tenant: &TenantId,
@@ -67,8 +69,9 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // With several logs, a peer may have recovered one of them. If an earlier commit is missing from the bucket, only a listing finds
-        // the peer's commit. A block built without it would partly duplicate the peer's rows, and a repair could not use that block.
+        // If the rows come from several write-ahead logs, another ingester may have recovered one of those logs. Its commit can be hidden
+        // behind an earlier commit that is missing from the bucket, so that only a listing finds it. Without the listing, the new block
+        // would partly duplicate the recovered rows, and a catalog repair could not use it.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
             shared.catalog.load_with_listing(tenant).await
@@ -79,8 +82,8 @@ async fn commit_blocks(
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
         }
-        // Some generations may be in blocks already: through an earlier commit whose response was lost, a peer's recovery or a catalog
-        // repair.
+        // Some generations (batches of in-memory rows) may be in blocks already. The cause can be an earlier commit whose response was
+        // lost, a recovery by another ingester, or a catalog repair.
         generations.retain(|generation| generation.to > state.watermark(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);
@@ -92,7 +95,8 @@ async fn commit_blocks(
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
-        // Name the old watermark as well as the new one, so that the commit is refused if another process has moved it meanwhile.
+        // The commit advances each log's watermark (the last segment that is stored in blocks). State the old value as well as the new one,
+        // so that the commit is refused if another process has moved it meanwhile.
         let covered = ranges.iter().map(|range| (range.log.clone(), (state.watermark(&range.log), range.to))).collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
@@ -104,8 +108,8 @@ async fn commit_blocks(
                 return Ok(state.version);
             }
             CommitOutcome::AlreadyDone(state) => return Ok(state.version),
-            // The commit was refused. Either a block id is older than the oldest that the catalog still accepts (its floor), or another
-            // process has committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
+            // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
+            // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {
                 warn!(%tenant, blocks = ids, outcome = ?other, "the catalog refused the commit of a flushed block; the block will be rebuilt")
             }
@@ -114,8 +118,8 @@ async fn commit_blocks(
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Detects that the catalog has lost commits, and returns a description of the gap. A generation begins where this ingester's last commit
-/// ended, so it begins above the watermark only if that commit is missing.
+/// Detects that the catalog has lost commits, and returns a description of the gap. Each generation (a batch of in-memory rows) begins at
+/// the log position where this ingester's last commit ended. If the catalog's blocks end before that position, that commit is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
     let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;

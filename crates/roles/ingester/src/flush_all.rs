@@ -1,5 +1,5 @@
-//! Flushes many tenants concurrently, which hides the latency of a remote object store. Large heads are flushed one at a time, because a
-//! head is copied while it is written.
+//! Flushes many tenants concurrently, which hides the latency of a remote object store. Tenants with many rows in memory are flushed one at
+//! a time, because rows are copied while they are written.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::shared::IngesterState;
 
 /// Maximum number of tenants that are flushed concurrently.
 const CONCURRENT_TENANTS: usize = 32;
-/// How many bytes of head memory one permit of the flush semaphore represents.
+/// How many bytes of in-memory rows one permit of the flush semaphore represents.
 const BYTES_PER_PERMIT: u64 = 64 << 10;
-/// The permits of the flush semaphore, which limit concurrent flushes to 64 MiB of rows in total. A larger head takes all permits and is
-/// flushed alone.
+/// The permits of the flush semaphore, which limit concurrent flushes to 64 MiB of rows in total. A tenant with more rows takes all permits
+/// and is flushed alone.
 const PERMITS: u32 = 1024;
 
 /// Flushes the tenants and returns the outcome of each. A failure does not stop the other flushes.

@@ -1,7 +1,7 @@
 //! Decides which tenants are flushed now, and flushes them (docs/design/log.md#when-rows-are-flushed).
 //!
-//! This module decides only when rows move into blocks. Until then the rows are in the log and in the head, so durability and query results
-//! do not depend on the choice.
+//! This module decides only when rows move into blocks. Until then the rows are in the log and in the head (the recent rows in memory), so
+//! durability and query results do not depend on the choice.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -17,8 +17,8 @@ use crate::head::TenantHead;
 use crate::shared::IngesterState;
 use crate::small_heads::{DeferralBudget, limit_to_current_day, may_hold_duplicates};
 
-/// Maximum number of tenants that one round flushes to free memory, and also the maximum for all other reasons together. Rounds must be
-/// short, so that thousands of due tenants cannot delay the reaction to low memory.
+/// Maximum number of tenants that one round flushes to free memory. The round may flush as many again for other reasons, such as age.
+/// Rounds must be short, so that thousands of due tenants cannot delay the reaction to low memory.
 const ROUND_TENANTS_MAX: usize = 256;
 
 /// A tenant with rows that are not in a committed block.
@@ -38,13 +38,14 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
     let memory = &shared.head.memory;
     let mut excess = 0;
     if memory.is_near_full() {
-        // Dropping committed rows costs no requests, so it comes first.
+        // First free the rows that are already in blocks and were kept only for running queries. That needs no requests to the bucket.
         shared.drop_retained();
         excess = memory.excess_bytes();
     }
     let mut backlogs = backlogs(shared, now);
     mark_waiting(shared, &mut backlogs, now);
-    // Alerts read this gauge as a sign of failing flushes, so it leaves out rows that wait on purpose.
+    // Alerts treat old unflushed rows as a sign of failing flushes. So this gauge leaves out the small tenants whose flush is postponed on
+    // purpose.
     let oldest =
         backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
     shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
@@ -93,8 +94,8 @@ fn backlogs(shared: &IngesterState, now: Duration) -> Vec<Backlog> {
     shared.head.tenants().into_iter().filter_map(backlog).collect()
 }
 
-/// Marks the small heads whose flush may be postponed. If the budget is too small for all, the smallest heads wait, because they save the
-/// most requests per byte.
+/// Marks the tenants with few rows in memory, whose flush may be postponed. The memory for postponed rows is limited. If it is too small
+/// for all, the smallest tenants wait, because they save the most requests per byte.
 fn mark_waiting(shared: &IngesterState, backlogs: &mut [Backlog], now: Duration) {
     let Ok(journal) = shared.journal() else { return };
     let interval = limit_to_current_day(shared.small_flush_interval, shared.clock.unix_nanos());
@@ -123,7 +124,8 @@ fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantH
 /// Keeps only the tenants that are due for a flush: their rows are large enough, old enough, or in the oldest segments of a half-full log.
 /// The result is sorted with large tenants first, and then by age.
 fn retain_due(shared: &IngesterState, backlogs: &mut Vec<Backlog>) {
-    // Flushing begins when the log is half full, and continues down to a quarter, so that it runs less often and writes larger blocks.
+    // Flushing to shorten the write-ahead log begins when the log is half full, and continues until it is a quarter full. It then runs less
+    // often and writes larger blocks.
     let journal = shared.half_full_log();
     let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();
     let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;

@@ -2,7 +2,7 @@
 //!
 //! A tenant's rows are kept in *generations*, which pass through three states:
 //!
-//! - *Open* generations accept rows. There is one per log: the current epoch and each older one that was replayed.
+//! - *Open* generations accept rows. There is one per write-ahead log: the current log and each older one that was replayed.
 //! - *Flushing* generations are being written into a block.
 //! - *Retained* generations are committed, and are kept briefly for queries that were planned before the commit.
 //!
@@ -40,7 +40,7 @@ const TRACES_MAX: usize = 8;
 /// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// The heads of all tenants, and the limits that they share.
+/// The recent rows in memory of all tenants, and the limits that the tenants share.
 #[derive(Debug)]
 pub(crate) struct Head {
     tenants: RwLock<HashMap<TenantId, Arc<TenantHead>>>,
@@ -58,7 +58,8 @@ impl Head {
         self.tenants.read().get(tenant).cloned()
     }
 
-    /// Removes a tenant's head, unless it has rows that are not in blocks. Returns true if the tenant has no head afterwards.
+    /// Removes a tenant's in-memory state, unless it has rows that are not in blocks. Returns true if no state of the tenant is left
+    /// afterwards.
     pub(crate) fn forget(&self, tenant: &TenantId) -> bool {
         let mut tenants = self.tenants.write();
         if tenants.get(tenant).is_some_and(|head| head.uncovered_logs().is_empty()) {
@@ -74,8 +75,8 @@ impl Head {
         tenants
     }
 
-    /// Returns the tenant's head, and creates it if necessary. `catalog_version` and the watermarks in `covered` come from the tenant's
-    /// current catalog.
+    /// Returns the tenant's in-memory state, and creates it if necessary. `catalog_version` and `covered` come from the tenant's current
+    /// catalog. `covered` has the last segment of each log that is stored in blocks.
     pub(crate) fn open_tenant(
         &self,
         tenant: &TenantId,
@@ -107,11 +108,11 @@ impl Head {
     }
 }
 
-/// One tenant's part of the head: its rows in memory, its symbol tables and its flush state.
+/// The in-memory state of one tenant: its recent rows, its symbol tables and its flush state.
 #[derive(Debug)]
 pub(crate) struct TenantHead {
     pub(crate) tenant: TenantId,
-    /// Held during a flush of this tenant, so that watermarks advance in order.
+    /// Held during a flush of this tenant, so that its log segments are committed to blocks in order.
     pub(crate) flush: tokio::sync::Mutex<()>,
     /// When to retry a failed flush.
     pub(crate) retry: Mutex<FlushRetry>,
@@ -161,18 +162,18 @@ impl FlushRetry {
 #[derive(Debug, Default)]
 pub(crate) struct TenantState {
     symbols: HashMap<Arc<str>, LiveSymbols>,
-    /// The generations that accept rows, by log.
+    /// For each write-ahead log, the batch of rows (a generation) to which new rows from that log are added.
     pub(crate) open: BTreeMap<String, Generation>,
     pub(crate) flushing: Vec<Arc<Generation>>,
     pub(crate) retained: Vec<RetainedGeneration>,
-    /// Per log, the last segment that is committed or handed to a flush. The next generation starts after it.
+    /// For each write-ahead log, the last segment whose rows are in blocks or are being flushed. The next batch of rows starts after it.
     pub(crate) cut: BTreeMap<String, u64>,
     /// Per log, the highest segment whose rows have been dropped from memory.
     pub(crate) dropped: BTreeMap<String, u64>,
-    /// The oldest catalog version with which this head can be queried. A query planned with an older version may need rows that the head
-    /// never had or no longer tracks.
+    /// The oldest catalog version that a query of this tenant may have been planned with. An older version may lack rows that this ingester
+    /// never had in memory, or no longer tracks.
     pub(crate) first_version: u64,
-    /// The catalog version after the last flush. Its blocks contain every row that is retained or has been dropped from memory.
+    /// The catalog version after the last flush. Its blocks contain every flushed row, whether or not the row is still in memory.
     flushed_version: u64,
 }
 
@@ -180,14 +181,15 @@ pub(crate) struct TenantState {
 #[derive(Debug)]
 struct LiveSymbols {
     symbols: Arc<PartitionSymbols>,
-    /// How often the table has been replaced. Rows that use different tables go into different partitions.
+    /// How often the service's symbol table has been replaced. Rows that use different tables go into different partitions of a block.
     rollovers: u32,
     used_at: Duration,
     /// If true, the next row of the service starts a new symbol table, so that this table is freed together with its rows.
     is_retired: bool,
 }
 
-/// A committed generation, kept for queries planned before the commit.
+/// A batch of rows (a generation) that is already in a block. It stays in memory for queries that were planned before the block was
+/// committed.
 #[derive(Debug)]
 pub(crate) struct RetainedGeneration {
     pub(crate) generation: Arc<Generation>,
@@ -195,8 +197,8 @@ pub(crate) struct RetainedGeneration {
 }
 
 impl TenantHead {
-    /// Appends this tenant's frames of one segment, which become visible atomically. Returns the size of the open generation before and
-    /// after.
+    /// Adds this tenant's profiles from one log segment, which become visible atomically. Returns the size of the batch of rows (the
+    /// generation) that receives them, before and after.
     pub(crate) fn apply(
         &self,
         head: &Head,
@@ -211,7 +213,8 @@ impl TenantHead {
         let generation = open
             .entry(log.to_owned())
             .or_insert_with(|| Generation::new(log, cut.get(log).copied().unwrap_or_default()));
-        // Update the range before adding rows. If a panic follows, the generation is still marked as non-empty, and its log is kept.
+        // Extend the range of log segments before adding the rows. If adding them panics, this batch still counts as non-empty, so its
+        // write-ahead log is not deleted.
         generation.to = seq;
         generation.first_seq.get_or_insert(seq);
         generation.opened_at.get_or_insert(now);
@@ -232,7 +235,8 @@ impl TenantHead {
         bytes_before..generation.bytes
     }
 
-    /// Closes the open generations and returns all generations to flush. Generations left by an earlier failed flush come first.
+    /// Stops adding rows to the current generations (batches of in-memory rows), and returns all generations to flush. Those left by an
+    /// earlier failed flush come first.
     pub(crate) fn close_generations(&self) -> Vec<Arc<Generation>> {
         let mut state = self.state.lock();
         for (log, generation) in std::mem::take(&mut state.open) {
@@ -244,7 +248,8 @@ impl TenantHead {
         state.flushing.clone()
     }
 
-    /// Marks the generations as committed. They are retained for a short time and then dropped.
+    /// Records that the generations (batches of in-memory rows) are now in committed blocks. They stay in memory for a short time and are
+    /// then dropped.
     pub(crate) fn mark_committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
         let mut state = self.state.lock();
         state.flushed_version = version;
@@ -256,20 +261,22 @@ impl TenantHead {
         );
     }
 
-    /// Removes all state for a log that has been deleted completely, because the catalog may now drop its watermark.
+    /// Removes all state for a write-ahead log that has been deleted completely. The catalog may now also forget how much of that log is in
+    /// blocks.
     pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str) {
         let mut state = self.state.lock();
         let removed: Vec<RetainedGeneration> =
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // The head no longer tracks which rows of this log it has dropped, so it must refuse queries planned before the last flush.
+            // This ingester no longer tracks which rows of this log it has dropped, so it must refuse queries planned before the last
+            // flush.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
 
-    /// Drops the retained generations that were committed before `cutoff`, and the oldest ones while they exceed `bytes_max`. Also drops
-    /// symbol tables that have no rows and have not been used since `idle_cutoff`.
+    /// Frees rows that are already in blocks: those committed before `cutoff`, and the oldest ones while they exceed `bytes_max` in total.
+    /// Also drops symbol tables that have no rows and have not been used since `idle_cutoff`.
     pub(crate) fn drop_retained(
         &self,
         memory: &MemoryAccount,
@@ -279,7 +286,7 @@ impl TenantHead {
     ) {
         let mut state = self.state.lock();
         let mut bytes: u64 = state.retained.iter().map(|retained| retained.generation.bytes).sum();
-        // The list is in commit order, so the oldest generations are dropped first.
+        // The list is in commit order, so the oldest rows are dropped first.
         let removed = state.retained.iter().take_while(|retained| {
             let is_expired = retained.committed_at <= cutoff || bytes > bytes_max;
             bytes -= retained.generation.bytes;
@@ -291,10 +298,10 @@ impl TenantHead {
             *dropped = generation.to.max(*dropped);
             memory.shrink(generation.bytes);
         }
-        // Each partition holds a reference to its table, so a count of 1 means that no rows use it.
+        // The rows of a service hold a reference to their symbol table, so a count of 1 means that no rows use the table.
         state.symbols.retain(|_, live| Arc::strong_count(&live.symbols) > 1 || live.used_at > idle_cutoff);
-        // The memory account counts entries, not the map's spare capacity. Shrink the map, so that a burst of services leaves no uncounted
-        // memory behind.
+        // The memory limit counts the map's entries, but not its spare capacity. Shrink the map, so that a burst of services leaves no
+        // uncounted memory behind.
         let room = 4 * state.symbols.len();
         state.symbols.shrink_to(room);
     }
@@ -311,7 +318,7 @@ impl TenantHead {
         segments.iter().any(|(log, last)| self.first_uncovered_segment(log).is_some_and(|first| first <= *last))
     }
 
-    /// The first segment of `log` with rows that are not in a committed block, or `None` if all are covered.
+    /// The first segment of `log` with rows that are not in a committed block, or `None` if all its rows are in blocks.
     pub(crate) fn first_uncovered_segment(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
         let open = state.open.get(log).into_iter();
@@ -321,7 +328,7 @@ impl TenantHead {
 
     /// Returns the first segment of `log` with uncommitted rows, if the tenant's flush may be postponed. Returns `None` in these cases:
     ///
-    /// - The tenant has no catalog yet. Other roles discover a tenant by its first block.
+    /// - The tenant has no catalog yet. Queriers and compactors discover a tenant by its first block.
     /// - A flush has begun or failed.
     /// - Some rows are in another log. Their age is unknown after a replay, and the length of that log is not tracked.
     pub(crate) fn first_deferrable_segment(&self, log: &str) -> Option<u64> {
@@ -331,7 +338,7 @@ impl TenantHead {
         state.open.get(log).filter(|_| is_deferrable)?.first_seq
     }
 
-    /// The last segment of `log` that is committed or handed to a flush. A replay skips everything up to it.
+    /// Returns the last segment of `log` whose rows are in blocks or are being flushed. A replay skips all segments up to it.
     pub(crate) fn covered_segment(&self, log: &str) -> u64 {
         self.state.lock().cut.get(log).copied().unwrap_or_default()
     }
@@ -353,8 +360,8 @@ impl TenantHead {
     }
 }
 
-/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table that is retired or has `stacks_max`
-/// stacks is replaced by an empty one.
+/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table that is marked for replacement or has
+/// `stacks_max` stacks is replaced by an empty one.
 fn current_symbols(
     live: &mut HashMap<Arc<str>, LiveSymbols>,
     account: &Arc<SymbolAccount>,

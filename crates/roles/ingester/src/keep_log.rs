@@ -1,8 +1,8 @@
-//! Keeps a write-ahead log open for pushes. It opens a new log when the current one has been sealed, and when space becomes free after a
-//! start on a full disk (docs/design/log.md#reading-an-open-log).
+//! Keeps a write-ahead log open for pushes (docs/design/log.md#reading-an-open-log). It opens a new log when another process has
+//! permanently closed (*sealed*) the current one. It also opens one when space becomes free after a start on a full disk.
 //!
-//! The rows of a sealed log stay in the head, under that log's name, until a block covers them. The new log is not written until the head
-//! contains all rows of the sealed one.
+//! The rows of a sealed log stay in memory, under that log's name, until they are in a block. The new log is not written until all rows of
+//! the sealed one are in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,8 +70,8 @@ impl LogKeeper {
         Ok(Arc::new(journal))
     }
 
-    /// Replays logs that appeared during the first replay. If an earlier process with the same name is still running, it opens a new log
-    /// when the replay seals its old one.
+    /// Replays write-ahead logs that appeared during the first replay. They can come from an earlier process with the same name that is
+    /// still running. The replay closes (seals) that process's log, which makes it open a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
         let mut later = older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
@@ -88,7 +88,7 @@ impl LogKeeper {
         Ok(())
     }
 
-    /// Opens a new log, and registers in the ring again before it accepts pushes.
+    /// Opens a new log, and registers in the ring (the cluster's member list) again before it accepts pushes.
     async fn reopen(&self) -> Result<(), IngesterError> {
         let journal = self.open().await?;
         self.registrar.register_again().await;
@@ -112,9 +112,9 @@ impl LogKeeper {
                         return std::future::pending().await;
                     }
                 };
-                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log was sealed or has failed; opening a new log");
+                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log was closed (sealed) by another process or has failed; opening a new log");
                 self.shared.log.set(LogState::Opening(error));
-                // When this returns, every segment that is known to be durable has been applied to the head.
+                // When this returns, the rows of every log segment that is known to be durable are in memory.
                 journal.close().await;
                 self.retry_until_ok("cannot replay the end of the sealed write-ahead log; retrying", || {
                     self.replay_sealed_tail(&journal)
@@ -126,7 +126,8 @@ impl LogKeeper {
         }
     }
 
-    /// Replays the end of the sealed log that has not been applied: a segment whose put was still unconfirmed when the log was sealed.
+    /// Replays the end of a write-ahead log that another process has closed (sealed). That end can be a segment whose upload was still
+    /// unconfirmed at that moment, so its rows are not in memory yet.
     async fn replay_sealed_tail(&self, journal: &Journal) -> Result<(), IngesterError> {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
@@ -141,8 +142,9 @@ impl LogKeeper {
         Ok(())
     }
 
-    /// Adds the profile ids of an unconfirmed segment to the dedup window if its rows are in blocks. The replay cannot be relied on for
-    /// this, because the peer that sealed the log may already have deleted the segment.
+    /// Handles a log segment whose write was never confirmed. If its rows turn out to be in blocks, this remembers its profile ids, so that
+    /// retries are recognised. The replay cannot do this reliably, because the ingester that recovered the log may already have deleted the
+    /// segment.
     async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();

@@ -1,5 +1,6 @@
-//! Schedules the reviews of this ingester's marks in the tenants' catalogs (see `marks.rs`). Marks are reviewed at startup, once per flush
-//! interval, and when a log is closed permanently.
+//! Schedules the reviews of this ingester's marks (see `marks.rs`). A mark is an entry in a tenant's catalog that directs queries to this
+//! ingester. A review adds missing marks and closes those that are no longer needed. It runs at startup, once per flush interval, and when
+//! a log is closed permanently.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +13,15 @@ use crate::head::TenantHead;
 use crate::marks::{open_for_replayed, review};
 use crate::shared::IngesterState;
 
-/// Maximum number of tenants whose marks are read or written concurrently.
+/// Maximum number of tenants whose marks (the catalog entries that direct queries to an ingester) are read or written concurrently.
 const CONCURRENT_TENANTS: usize = 64;
-/// How many times per flush interval the ingester checks for due reviews of marks.
+/// How many times per flush interval the ingester checks whether any tenant's marks (the catalog entries that direct queries to it) are due
+/// to be updated.
 const TICKS_PER_INTERVAL: u32 = 15;
 const TICK_MIN: Duration = Duration::from_secs(1);
 
-/// Opens marks for all replayed rows. This must succeed before the ingester announces in the ring that queries can rely on its marks.
+/// Opens marks (the catalog entries that direct queries to this ingester) for all replayed rows. This must succeed before the ingester
+/// tells the cluster that queries can rely on its marks.
 pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let open = |head: Arc<TenantHead>| async move { open_for_replayed(shared, &head).await };
     let outcomes: Vec<_> =
@@ -26,7 +29,8 @@ pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) ->
     outcomes.into_iter().collect()
 }
 
-/// Reviews the marks that are due, until the ingester stops.
+/// Periodically adds missing marks (the catalog entries that direct queries to this ingester) and closes unneeded ones, until the ingester
+/// stops.
 pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     let tick = (shared.config.flush_interval / TICKS_PER_INTERVAL).max(TICK_MIN);
     let rounds = async {
@@ -36,8 +40,8 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
             let mut heads = shared.head.tenants();
             heads.retain(|head| {
                 let review_at = head.mark.state.lock().review_at;
-                // Also review a tenant that has rows but no scheduled review. Rows replayed from the end of a sealed log arrive without a
-                // push.
+                // Also check a tenant that has unflushed rows but no scheduled check. Normally a push schedules the check, but rows that
+                // are replayed from the end of a closed log arrive without a push.
                 review_at.map_or_else(|| !head.uncovered_logs().is_empty(), |at| at <= now)
             });
             let shared = &shared;
@@ -48,14 +52,14 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     shared.stopping.run_until_cancelled(rounds).await;
 }
 
-/// Reviews one tenant's marks while the ingester runs. Fails if no log is open, because the head may then still receive rows of the
-/// previous log.
+/// Brings one tenant's marks (the catalog entries that direct queries to this ingester) up to date while the ingester runs. Fails if no log
+/// is open, because rows of the previous log may then still arrive in memory.
 pub(crate) async fn review_now(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     review(shared, head, || Ok(Some(shared.journal()?.log_name()))).await
 }
 
-/// Closes the marks of logs that get no more rows. Call it after all rows have been committed. A failure is harmless, because the compactor
-/// closes leftover marks later.
+/// Closes the marks (the catalog entries that direct queries to this ingester) of logs that get no more rows. Call it after all rows have
+/// been committed. A failure is harmless, because the compactor closes leftover marks later.
 pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
     let mut heads = shared.head.tenants();
     heads.retain(|head| head.mark.state.lock().review_at.is_some());
@@ -65,6 +69,6 @@ pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
 
 fn report(head: &TenantHead, outcome: Result<(), IngesterError>) {
     if let Err(error) = outcome {
-        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot update this ingester's marks in the tenant's catalog, which direct queries to it");
+        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot update the entries (marks) in the tenant's catalog that direct queries to this ingester");
     }
 }

@@ -1,9 +1,10 @@
-//! The ingester makes frames durable, keeps recent rows in memory (the head), answers queries for them, and writes them into blocks.
+//! The ingester makes frames (encoded profiles) durable, keeps recent rows in memory (the head), answers queries for them, and writes them
+//! into blocks.
 //!
 //! It promises:
 //!
-//! - A frame that `append` has acknowledged is in the write-ahead log and in the head (P1, P3).
-//! - `query` reads exactly the rows above the given watermarks (P2).
+//! - A frame that `append` has acknowledged is in the write-ahead log and in the head (promises P1 and P3 in `ARCHITECTURE.md`).
+//! - `query` reads exactly the rows that the query does not read from blocks (P2).
 //! - Queries work on immutable snapshots and do not block writers.
 //! - Memory and queues are bounded (P5).
 //!

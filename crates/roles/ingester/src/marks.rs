@@ -17,7 +17,8 @@ use crate::error::IngesterError;
 use crate::head::TenantHead;
 use crate::shared::IngesterState;
 
-/// Keeps a tenant's mark open while a push is in progress. Drop this guard only when the rows are in the head, or the write has failed.
+/// Keeps a tenant's mark (the catalog entry that directs queries to this ingester) open while a push is in progress. Drop this guard only
+/// when the rows are in memory, or the write has failed.
 #[derive(Debug)]
 pub(crate) struct MarkGuard(Arc<TenantHead>);
 
@@ -27,15 +28,16 @@ impl Drop for MarkGuard {
     }
 }
 
-/// Makes sure that the tenant's catalog has a mark for `log`, and returns a guard that keeps the mark open. Only the first push after an
-/// idle period needs a catalog commit.
+/// Makes sure that the tenant's catalog has a mark (an entry that directs queries to this ingester) for `log`. Returns a guard that keeps
+/// the mark open. Only the first push after an idle period needs a catalog commit.
 pub(crate) async fn acquire(
     shared: &IngesterState,
     head: &Arc<TenantHead>,
     log: &str,
 ) -> Result<MarkGuard, IngesterError> {
     let now = shared.clock.monotonic();
-    // Count the push before checking the mark, so that a concurrent `review` does not close the mark during the push.
+    // Count the push before checking the mark (the catalog entry that directs queries here). A concurrent `review` then does not close the
+    // mark during the push.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
@@ -45,12 +47,13 @@ pub(crate) async fn acquire(
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
-        // Another push may have opened the mark while this one waited for the lock.
+        // Another push may have opened the mark (the catalog entry that directs queries here) while this one waited for the lock.
         if !is_open() {
-            // A commit that reports a failure may still have been stored. Schedule the review first, so that its mark is closed in any
-            // case.
+            // A commit that reports a failure may still have stored the mark (the catalog entry that directs queries here). Schedule the
+            // next `review` first, so that the mark is eventually closed in any case.
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
-            // Always create a new mark. A commit that closes an existing one may still be in flight.
+            // Always create a new mark (the catalog entry that directs queries here) instead of reusing one. A commit that closes an
+            // existing mark may still be in flight.
             let mark = shared.catalog.new_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
@@ -62,8 +65,8 @@ pub(crate) async fn acquire(
     Ok(hold)
 }
 
-/// Opens the marks that the catalog lacks, and closes those that are no longer needed. `open_log` returns the log to which pushes are
-/// written, or `None` if the ingester accepts no more pushes.
+/// Opens the missing marks (the catalog entries that direct queries to this ingester), and closes those that are no longer needed.
+/// `open_log` returns the log to which pushes are written, or `None` if the ingester accepts no more pushes.
 pub(crate) async fn review(
     shared: &IngesterState,
     head: &TenantHead,
@@ -72,7 +75,8 @@ pub(crate) async fn review(
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_checked(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Read the name of the open log only now. While this task holds the lock `turn`, no push can open a mark for a newer log.
+    // Read the name of the open log only now. While this task holds the lock `turn`, no push can add a catalog entry (a mark) for a newer
+    // log.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -84,7 +88,8 @@ pub(crate) async fn review(
     Ok(())
 }
 
-/// Opens marks for replayed rows whose log has no mark. That happens if an earlier release wrote the rows, or if the catalog was lost.
+/// Opens marks (the catalog entries that direct queries to this ingester) for replayed rows whose log has no mark. That happens if an
+/// earlier release wrote the rows, or if the catalog was lost.
 pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     let logs = head.uncovered_logs();
     if logs.is_empty() {
@@ -97,8 +102,8 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     Ok(())
 }
 
-/// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or another ingester has opened a new
-/// mark. Both ingesters may then hold a copy of a retried push.
+/// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or the catalog newly directs queries to
+/// another ingester. Both ingesters may then hold a copy of a retried push.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
     let other_marks: BTreeSet<OpenMark> = other_marks.cloned().collect();
@@ -109,8 +114,8 @@ fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, ow
     own.other_marks = other_marks;
 }
 
-/// Whether another ingester wrote a block within `ingester.dedup-window`. This reveals an ingester that has just left and closed its
-/// marks.
+/// Whether another ingester wrote a block within `ingester.dedup-window`. This reveals an ingester that has just left the cluster, and to
+/// which the catalog no longer directs queries.
 fn has_recent_rows_of_others(shared: &IngesterState, state: &CatalogState, own_log: &str) -> bool {
     let since =
         Duration::from_nanos(shared.clock.unix_nanos().unsigned_abs()).saturating_sub(shared.config.dedup_window);
@@ -119,13 +124,14 @@ fn has_recent_rows_of_others(shared: &IngesterState, state: &CatalogState, own_l
     recent.flat_map(|meta| &meta.log_ranges).any(|range| is_of_another(&range.log, own_log))
 }
 
-/// Whether `log` belongs to another ingester. The name of a log is `<ingester>/<epoch>`.
+/// Whether `log` belongs to another ingester. The name of a log is `<ingester>/<epoch>`, where the epoch is the id of one log of that
+/// ingester.
 fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
 
-/// Returns the logs that need a mark, because they have rows that are not in blocks or may soon get some. Also clears the current mark if
-/// it is lost or will be closed, so that the next push opens a new one.
+/// Returns the logs that need a mark (a catalog entry that directs queries to this ingester). These logs have rows that are not in blocks,
+/// or may soon get some. Also forgets the current mark if it is lost or will be closed, so that the next push opens a new one.
 fn needed_logs(
     shared: &IngesterState,
     head: &TenantHead,
@@ -133,8 +139,8 @@ fn needed_logs(
     open_log: Option<String>,
 ) -> BTreeSet<String> {
     let now = shared.clock.monotonic();
-    // While this lock is held, each push is in one of three states: its rows are in the head, it is counted in `pushes`, or it has not yet
-    // checked the current mark. So no push is overlooked.
+    // While this lock is held, no push can be overlooked. Either its rows are already in memory, or it is counted in `pushes`, or it has
+    // not yet checked the current catalog mark.
     let mut own = head.mark.state.lock();
     let mut needed = head.uncovered_logs();
     let is_in_use = own.pushes > 0 || own.pushed_at.is_some_and(|at| now < at + shared.config.flush_interval);
@@ -143,7 +149,7 @@ fn needed_logs(
     needed
 }
 
-/// Creates a mark for each of the `logs` that has no mark in the catalog.
+/// Creates a mark (the catalog entry that directs queries to an ingester) for each of the `logs` that has no mark in the catalog.
 fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenMark> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_mark(log)).collect()
@@ -159,7 +165,8 @@ async fn commit(
         return Ok(());
     }
     let tenant = &head.tenant;
-    // A commit of marks cannot conflict with other commits, so every outcome means success.
+    // A commit that only changes marks (the catalog entries that direct queries to ingesters) cannot conflict with other commits. So every
+    // outcome means success.
     let outcome = shared.catalog.commit(tenant, Commit::for_marks(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");

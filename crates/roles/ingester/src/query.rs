@@ -17,7 +17,8 @@ pub(crate) async fn query(shared: &IngesterState, request: IngesterQuery) -> Res
     answer(shared, &shared.head, request).await
 }
 
-/// Runs the query on `head`, which may hold another ingester's rows, with this ingester's cores and symboliser.
+/// Runs the query on the in-memory rows in `head`, which may have been loaded from another ingester's log. It uses this ingester's CPU
+/// cores and symboliser.
 pub(crate) async fn answer(
     shared: &IngesterState,
     head: &Head,
@@ -38,13 +39,13 @@ pub(crate) async fn answer(
     shared.metrics.sums_computed.inc_by(results.computed_sums());
     shared.metrics.sums_reused.inc_by(results.reused_sums());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
-    // Rows of a damaged log are missing from the head, so the answer must say that it may be incomplete.
+    // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
     Ok(answer)
 }
 
-/// Selects the rows above the request's watermarks. Fails if the head has already dropped some of them after a flush, which makes the
-/// querier plan again with a newer catalog.
+/// Selects the in-memory rows that the query does not read from blocks. Fails if some of them have already been dropped from memory after a
+/// flush. The querier then plans again with a newer catalog.
 fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, IngesterError> {
     let Some(tenant) = head.tenant(&request.tenant) else { return Ok(HeadSnapshot::empty()) };
     let stale =

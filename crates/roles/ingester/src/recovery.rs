@@ -1,5 +1,5 @@
-//! Seals the logs of older epochs and replays them into a head. This happens at startup, before any request is served, and when a lost
-//! peer is recovered.
+//! Closes the write-ahead logs of an ingester's earlier runs, and replays them into memory. This happens at startup, before any request is
+//! served, and when the logs of a dead ingester are recovered.
 //!
 //! An *epoch* is the log of one run of an ingester. *Sealing* closes it, so that its writer can never append again. A segment is *covered*
 //! for a tenant if it is at or below the tenant's *watermark* for that log, which means that its rows are in blocks.
@@ -42,7 +42,8 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
                     tenant.forget_log(&shared.head.memory, &log);
                 }
             }
-            // The log is not fully deleted yet: in a bucket, its tombstone is kept for `log.tombstone-keep`.
+            // The log is not fully deleted yet: in a bucket, its tombstone (the marker that stops its writer from appending) is kept for
+            // `log.tombstone-keep`.
             Ok(false) => {}
             Err(error) => {
                 warn!(
@@ -62,13 +63,13 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
 pub(crate) enum LogOwner {
     /// This ingester. It restores the profile ids from its recent blocks, so that it recognises retries.
     Own,
-    /// A lost ingester. It receives no more pushes, so the profile ids in its blocks are not needed.
+    /// Another ingester, which is dead. It receives no more pushes, so the profile ids in its blocks are not needed.
     Peer,
 }
 
-/// Seals and replays every older epoch of an ingester, oldest first. Rows that a committed block covers are skipped. A profile that is in
-/// two logs, because its first push was never acknowledged, is applied once. The returned logs can be deleted once their rows are in
-/// blocks.
+/// Closes (seals) and replays every earlier write-ahead log of an ingester, oldest first. Rows that are already in a committed block are
+/// skipped. A profile that is in two logs, because its first push was never acknowledged, is applied once. The returned logs can be deleted
+/// once their rows are in blocks.
 pub(crate) async fn recover(
     shared: &Arc<IngesterState>,
     logs: &Arc<dyn LogStore>,
@@ -98,15 +99,15 @@ pub(crate) async fn recover(
     Ok(epochs)
 }
 
-/// Seals a log and applies its segments after `after`. Returns the number of profiles applied. Damaged parts are reported and skipped, and
-/// the rest is still replayed.
+/// Closes (seals) a write-ahead log, and loads the rows of its segments after `after` into memory. Returns the number of profiles loaded.
+/// Damaged parts are reported and skipped, and the rest is still replayed.
 pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after: u64) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
     epoch.seal().await?;
     shared.claim_log(&log);
     let mut applied = 0;
     let mut first = after == 0;
-    // A log can hold more rows than the head, so the replay may have to flush on the way.
+    // A write-ahead log can hold more rows than fit into memory, so the replay may have to flush on the way.
     let mut flusher = ReplayFlusher::default();
     let mut segments = epoch.segments(after).await?;
     while let Some(segment) = segments.next().await {
@@ -125,7 +126,8 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
                 );
                 shared.record_damage(&log);
             }
-            // Segments are deleted in ascending order, so if blocks cover a gap, they also cover everything below it.
+            // Missing log segments are harmless if their rows are in blocks. Segments are deleted in ascending order, so all earlier
+            // segments are then in blocks too.
             Err(JournalError::Missing { from, to, .. }) if applied == 0 && is_covered(shared, &log, to).await? => {
                 info!(
                     log,
@@ -158,21 +160,22 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
     Ok(applied)
 }
 
-/// Reports damage if segments before the first remaining one are not covered by blocks. Only covered segments are ever deleted.
+/// Reports the log as damaged if the rows before its first remaining segment are not in blocks. A segment is only ever deleted after its
+/// rows are in blocks.
 async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64) -> Result<(), IngesterError> {
     // Segment 1 never contains rows.
     if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
-        warn!(log, first, "the log is damaged: segments before its first one are missing and no block covers them");
+        warn!(log, first, "the log is damaged: its earliest segments are missing, and their rows are not in any block");
         shared.record_damage(log);
     }
     Ok(())
 }
 
-/// Repairs the catalogs that fail to list a stored block whose log segments have been deleted. Returns whether segment `seq` is covered by
-/// blocks afterwards.
+/// Repairs catalogs that have lost the commit of a block whose log segments were already deleted. Returns whether the rows of segment `seq`
+/// are in listed blocks afterwards.
 ///
-/// The regular audit of the catalog does not repair this case. While the log still has later rows of such a block, the audit assumes that
-/// its flush was interrupted and will be repeated.
+/// The regular check of the catalog does not repair this case. While the log still has later rows of such a block, that check assumes that
+/// the block's flush was interrupted and will be repeated.
 async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
@@ -186,7 +189,8 @@ async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Re
     is_covered(shared, log, seq).await
 }
 
-/// Whether the rows of segment `seq` are in blocks, which is the case if any tenant's watermark for this log has reached it.
+/// Whether the rows of log segment `seq` are in blocks. This is assumed if any tenant's catalog has this log in blocks up to at least
+/// `seq`.
 pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     if shared.known_covered_segment(log) >= seq {
         return Ok(true);
@@ -199,7 +203,8 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
             return Ok(true);
         }
     }
-    // The caller is about to report damage, so check again with a listing. A catalog with a lost commit looks current to a normal load.
+    // The caller is about to report the log as damaged, so check again by listing the catalogs' files. A normal load cannot notice that a
+    // commit in the middle is missing.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
             let state = shared.catalog.load_with_listing(&tenant).await;
@@ -214,7 +219,8 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     Ok(false)
 }
 
-/// Loads a tenant's catalog, and remembers its watermarks, so that [`is_covered`] can often answer without a request.
+/// Loads a tenant's catalog, and remembers up to which segment each log is in blocks. [`is_covered`] can then often answer without a
+/// request.
 pub(crate) async fn load_catalog(
     shared: &IngesterState,
     tenant: &TenantId,
@@ -230,7 +236,7 @@ async fn tenants(shared: &Arc<IngesterState>) -> Result<Vec<TenantId>, IngesterE
     shared.catalog.tenants().await.map_err(|source| IngesterError::Catalog { tenant: any, source })
 }
 
-/// Applies the frames of a segment that are neither in a block nor duplicates. Returns their number.
+/// Loads the profiles of a log segment into memory, except those that are already in a block or are duplicates. Returns the number loaded.
 pub(crate) async fn replay_segment(
     shared: &Arc<IngesterState>,
     log: &str,
@@ -259,7 +265,7 @@ pub(crate) async fn replay_segment(
     Ok(applied)
 }
 
-/// Opens the tenants that appear for the first time in this segment, and loads their catalogs concurrently.
+/// Creates the in-memory state of the tenants that first appear in this log segment, and loads their catalogs concurrently.
 async fn open_tenants(shared: &Arc<IngesterState>, segment: &Segment) -> Result<(), IngesterError> {
     let in_segment: BTreeSet<&TenantId> = segment.entries.iter().map(|entry| &entry.tenant).collect();
     let first: Vec<TenantId> =
@@ -271,7 +277,7 @@ async fn open_tenants(shared: &Arc<IngesterState>, segment: &Segment) -> Result<
 /// Flushes during a replay whenever memory is nearly full, so that a log of any size can be replayed.
 #[derive(Debug, Default)]
 struct ReplayFlusher {
-    /// After a failed flush, the size of the head in bytes at which to try again.
+    /// After a failed flush, the size of the in-memory rows in bytes at which to try again.
     retry_at_bytes: u64,
 }
 
@@ -299,14 +305,15 @@ impl ReplayFlusher {
     }
 }
 
-/// Lists this ingester's logs in the bucket, even if it now writes to a disk. Their watermarks must be kept, because the operator may
-/// switch `log.url` back, and their rows would then be replayed a second time.
+/// Lists this ingester's write-ahead logs in the bucket, even if it now writes to a disk. The catalogs must keep recording how much of
+/// these logs is in blocks. Otherwise their rows would be replayed a second time if the operator switched `log.url` back.
 async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<Vec<String>, IngesterError> {
     let epochs = shared.bucket.list_folders(&format!("log/{ingester}/")).await.map_err(JournalError::from)?;
     Ok(epochs.into_iter().map(|epoch| format!("{ingester}/{epoch}")).collect())
 }
 
-/// Reads every tenant's catalog, restores the profile ids of recent blocks to the dedup window, and drops the watermarks of deleted logs.
+/// Reads every tenant's catalog, and restores the profile ids of recent blocks, so that retries are recognised. Also removes the catalogs'
+/// records (watermarks) of write-ahead logs that have been deleted.
 ///
 /// `existing_logs` has the names of the logs that still exist.
 async fn restore_tenants(
@@ -327,7 +334,8 @@ async fn restore_tenants(
     drop_watermarks(shared, ingester, results.into_iter().collect::<Result<_, _>>()?).await
 }
 
-/// Removes the watermarks of deleted logs from the catalogs. `candidates` has, per tenant, the logs that the first listing did not show.
+/// Removes deleted write-ahead logs from the catalogs, which record for each log how much of it is in blocks (its watermark). `candidates`
+/// has, per tenant, the logs that an earlier listing did not show.
 async fn drop_watermarks(
     shared: &Arc<IngesterState>,
     ingester: &str,
@@ -345,14 +353,15 @@ async fn drop_watermarks(
         if !logs.is_empty()
             && let Err(error) = shared.catalog.commit(&tenant, Commit { drop_logs: logs, ..Commit::default() }).await
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the watermarks of deleted write-ahead logs from the catalog; they will be removed later");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the entries (watermarks) of deleted write-ahead logs from the catalog; they will be removed later");
         }
     };
     futures::stream::iter(candidates).for_each_concurrent(CONCURRENT_TENANTS, drop_gone).await;
     Ok(())
 }
 
-/// Restores one tenant. Returns the logs of this ingester that have a watermark in its catalog and are not in `existing_logs`.
+/// Restores the state of one tenant from its catalog. Returns the write-ahead logs of this ingester that the catalog still records, but
+/// that are not in `existing_logs`.
 async fn restore_tenant(
     shared: &Arc<IngesterState>,
     ingester: &str,
@@ -365,7 +374,7 @@ async fn restore_tenant(
     match adopt_unlisted_blocks(shared, ingester, epochs, &tenant, &state).await {
         Ok(Some(newer)) => state = newer,
         Ok(None) => {}
-        // A server must be able to start on a full disk. The compactor's sweeper adds the blocks to the catalog when there is room.
+        // A server must be able to start on a full disk. The compactor's cleanup adds the blocks to the catalog when there is room.
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             warn!(%tenant, error = &error as &dyn std::error::Error, "cannot add uncommitted blocks to the catalog because the storage is full; the compactor will add them when space is freed");
         }
@@ -380,8 +389,8 @@ async fn restore_tenant(
     Ok(state.covered.keys().filter(|log| is_gone(log)).cloned().collect())
 }
 
-/// Schedules a review of the tenant's marks if its catalog has marks of `ingester`. They may be left over from rows that are in blocks by
-/// now.
+/// If the tenant's catalog has marks (entries that direct queries) for `ingester`, schedules a check whether they are still needed. They
+/// may be left over from rows that are in blocks by now.
 fn note_marks(
     shared: &IngesterState,
     ingester: &str,
@@ -391,7 +400,8 @@ fn note_marks(
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
     for log in theirs.filter_map(OpenMark::log) {
-        // A starting ingester lists its logs again after this step, so each of its logs is either deleted or replayed before the review.
+        // A starting ingester may treat these logs as its own. It lists its logs again after this step, so each is deleted or replayed
+        // before its catalog entry (mark) can be closed.
         if owner == LogOwner::Own && shared.needs_marks {
             shared.claim_log(log);
         }
@@ -403,8 +413,8 @@ fn note_marks(
 
 /// Repairs the catalog if it does not list some stored blocks that hold rows of this ingester's logs. Returns the new state in that case.
 ///
-/// A replay begins at the watermark. If a commit is lost, the log lacks some of the rows above the watermark, and the next block would
-/// claim to cover them.
+/// A replay begins after the last log segment that the catalog has in blocks. If a commit was lost, some later segments are already
+/// deleted. The next block would then claim to contain their rows, although it does not.
 async fn adopt_unlisted_blocks(
     shared: &Arc<IngesterState>,
     ingester: &str,
@@ -417,9 +427,9 @@ async fn adopt_unlisted_blocks(
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };
-    // A log is deleted only after its rows are covered, so an unlisted block without its log points to a lost commit. A crash during a
-    // flush also leaves an unlisted block, but its log remains. Reload the catalog, because a peer that recovers the same log may have
-    // committed the block meanwhile.
+    // A log is deleted only after its rows are in committed blocks. So if the catalog lacks a block whose log is gone, a commit was lost. A
+    // crash during a flush also leaves a block outside the catalog, but its log remains. Reload the catalog, because another ingester that
+    // recovers the same log may have committed the block meanwhile.
     let is_lost = are_segments_deleted(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
     let repaired = match is_lost {
         true => {
@@ -435,7 +445,7 @@ async fn adopt_unlisted_blocks(
 }
 
 /// Whether the log segments from which the block was written have all been deleted. Only the logs of `ingester` are checked, because
-/// checking seals a log, and a peer may still be writing its own.
+/// checking closes a log permanently, and other ingesters may still be writing theirs.
 async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &BlockMeta) -> Result<bool, IngesterError> {
     for range in &block.log_ranges {
         if LogId::parse(&range.log).is_none_or(|id| id.ingester != ingester) {
@@ -450,7 +460,7 @@ async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &Block
     Ok(true)
 }
 
-/// Seals the logs of an ingester, and returns whether any of them still holds rows.
+/// Permanently closes (seals) the write-ahead logs of an ingester, and returns whether any of them still holds rows.
 pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Result<bool, IngesterError> {
     for epoch in older_epochs(logs, ingester, None).await? {
         if first_segment_with_rows(&epoch).await?.is_some() {
@@ -460,7 +470,8 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
     Ok(false)
 }
 
-/// Seals a log and returns its first remaining segment with rows. Returns 0 if damage comes first, because the damaged part may hold rows.
+/// Permanently closes (seals) a write-ahead log, and returns its first remaining segment with rows. Returns 0 if damage comes first,
+/// because the damaged part may hold rows.
 async fn first_segment_with_rows(epoch: &OldEpoch) -> Result<Option<u64>, IngesterError> {
     epoch.seal().await?;
     let mut segments = epoch.segments(0).await?;
@@ -475,7 +486,7 @@ async fn first_segment_with_rows(epoch: &OldEpoch) -> Result<Option<u64>, Ingest
     Ok(None)
 }
 
-/// Restores the profile ids from the blocks that this ingester wrote within the dedup window. An unreadable block only weakens the
+/// Restores the profile ids from the blocks that this ingester wrote within `ingester.dedup-window`. An unreadable block only weakens the
 /// detection of retries, so it is logged and skipped.
 async fn restore_ids(shared: &Arc<IngesterState>, ingester: &str, tenant: &TenantId, state: &CatalogState) {
     let own = format!("{ingester}/");

@@ -28,7 +28,7 @@ use crate::recovery::{self, LogOwner};
 use crate::shared::IngesterState;
 use crate::side_heads::SideHeads;
 
-/// How often the age and size of each tenant's head are checked.
+/// How often the age and size of each tenant's in-memory rows are checked.
 const TICK: Duration = Duration::from_secs(1);
 /// How often an idle ingester checks whether its old logs can be deleted. A busy ingester checks after each flush.
 const IDLE_CLEAN_INTERVAL: Duration = Duration::from_secs(3600);
@@ -44,8 +44,8 @@ pub struct Ingester {
 }
 
 impl Ingester {
-    /// Replays the logs of older epochs, opens a new log, and starts the background tasks. `id` is the name of this ingester's folder of
-    /// logs. On a full disk, it starts without a log and opens one when space becomes free.
+    /// Replays the write-ahead logs of earlier runs, opens a new log, and starts the background tasks. `id` is the name of this ingester's
+    /// folder of logs. On a full disk, it starts without a log and opens one when space becomes free.
     #[boxed]
     pub async fn start(
         id: &str,
@@ -103,7 +103,7 @@ impl Ingester {
         Ok(())
     }
 
-    /// Drops all state of a tenant that is being erased. Its pushes must already be refused. Returns `false`, and keeps the head, if the
+    /// Drops all state of a tenant that is being erased. Its pushes must already be refused. Returns `false`, and keeps the state, if the
     /// tenant has rows that are not in blocks.
     pub fn forget_tenant(&self, tenant: &TenantId) -> bool {
         self.shared.results.forget(tenant);
@@ -116,8 +116,8 @@ impl Ingester {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
-    /// Recovers the logs of every ingester name other than `own`. Use it only on a single server, which wrote those logs itself before its
-    /// `ring.instance-id` changed.
+    /// Recovers the logs of every ingester name other than `own`. Use it only on a server without a cluster. There, such logs were written
+    /// by the same server under an earlier `ring.instance-id`.
     #[boxed]
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
         for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own) {
@@ -132,9 +132,10 @@ impl Ingester {
         Ok(())
     }
 
-    /// Seals all logs of a lost ingester, writes their uncovered rows into blocks, and commits the blocks. The logs are deleted later.
+    /// Recovers a dead ingester. Permanently closes its write-ahead logs, writes the rows that are not yet in blocks into new blocks, and
+    /// commits these. The logs are deleted later.
     ///
-    /// The rows go through a separate head with a quarter of this ingester's memory limit. The call can be repeated, and the lost ingester
+    /// The rows are held in separate memory, limited to a quarter of this ingester's limit. The call can be repeated, and the dead ingester
     /// may come back meanwhile, because the catalog lets only one process commit each row.
     #[boxed]
     pub async fn recover_peer(&self, id: &str) -> Result<(), IngesterError> {
@@ -149,7 +150,7 @@ impl Ingester {
         Ok(())
     }
 
-    /// Creates an empty head for the rows of another ingester, with a quarter of this ingester's memory limit.
+    /// Creates an empty in-memory store for the rows of another ingester, with a quarter of this ingester's memory limit.
     fn peer_state(&self) -> Arc<IngesterState> {
         let own = &self.shared;
         let bytes_max = own.head.memory.max() / 4;
@@ -213,7 +214,8 @@ impl IngesterAdminApi for Ingester {
         let mut heads = self.shared.head.tenants();
         heads.retain(|head| tenant.as_ref().is_none_or(|wanted| *wanted == head.tenant));
         for (head, mut outcome) in flush_many(&self.shared, heads).await {
-            // Review the marks after the flush of a single tenant. A stopping ingester skips this, because it acknowledges no more pushes.
+            // After the flush of a single tenant, update its marks (the catalog entries that direct queries to this ingester). A stopping
+            // ingester skips this, because it acknowledges no more pushes.
             if outcome.is_ok() && tenant.is_some() && self.shared.needs_marks && !self.shared.stopping.is_cancelled() {
                 outcome = keep_marks::review_now(&self.shared, &head).await;
             }
@@ -228,7 +230,8 @@ impl IngesterAdminApi for Ingester {
     }
 }
 
-/// Flushes due tenants, drops retained rows and updates the gauges. Runs once per tick, and whenever a flush is requested.
+/// Flushes the tenants that are due, frees rows that are already in blocks, and updates the gauges. Runs once per second, and whenever a
+/// flush is requested.
 async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
     loop {
         tokio::select! {
@@ -247,14 +250,15 @@ async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
     }
 }
 
-/// Deletes covered logs. This is a separate task, because deleting may take a long time and must not delay flushes.
+/// Deletes write-ahead logs whose rows are all in blocks. This is a separate task, because deleting may take a long time and must not delay
+/// flushes.
 async fn clean(shared: Arc<IngesterState>) {
     loop {
         tokio::select! {
             biased;
             () = shared.stopping.cancelled() => return,
             () = shared.cleanup_requested.notified() => {}
-            // An ingester without pushes never flushes, but it must still delete the expired tombstones of old logs.
+            // An ingester without pushes never flushes, but it must still delete the expired end markers (tombstones) of old logs.
             () = shared.clock.sleep(IDLE_CLEAN_INTERVAL) => {
                 if shared.old_logs().is_empty() {
                     continue;
@@ -291,7 +295,8 @@ async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
 /// Deletes the log segments and old logs whose rows are all in committed blocks. Returns the names of old logs that still contain rows.
 async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
     let _one_at_a_time = shared.cleaning.lock().await;
-    // Read the applied positions before checking the tenants. Segments that are applied in between are then above the deletion limit.
+    // Read how far each log has been loaded into memory before checking which rows the tenants still need. A segment that is loaded in
+    // between is then beyond these positions, so it is not deleted.
     let epochs = shared.apply.epochs();
     let tenants = shared.head.tenants();
     if let Ok(journal) = shared.journal() {

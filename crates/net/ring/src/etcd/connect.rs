@@ -65,7 +65,7 @@ impl Settings {
             .with_connect_timeout(self.timeout)
             .with_keep_alive(PING_EVERY, self.timeout)
             .with_keep_alive_while_idle(false)
-            // An etcd member that is cut off in a minority must not answer for the cluster.
+            // An etcd node that has lost contact with the majority may have stale data, so it must not answer requests.
             .with_require_leader(true)
             .with_auto_token_refresh(true);
         if let Some(tls) = &self.tls {

@@ -47,8 +47,8 @@ impl Endpoints {
         Self { settings, clock, state }
     }
 
-    /// Runs `call` with failover, within the configured timeout. Retrying a transaction is safe: if an endpoint applied it and then timed
-    /// out, its guards fail at the next endpoint.
+    /// Runs `call` with failover, within the configured timeout. Retrying a transaction is safe: if one endpoint applied it and then timed
+    /// out, the transaction's preconditions no longer hold at the next endpoint.
     pub(super) async fn call<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,
@@ -74,8 +74,8 @@ impl Endpoints {
         self.within(action, self.settings.timeout(), work).await
     }
 
-    /// Makes one attempt. Returns the index of the endpoint, the outcome and whether a new login is needed. An attempt gets an equal share
-    /// of the timeout, so that there is time left for the last endpoint.
+    /// Makes one attempt at a call to etcd. Returns the index of the endpoint, the outcome and whether a new login is needed. The timeout
+    /// is divided equally among the endpoints, so that there is time left to try the last one.
     async fn attempt<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,

@@ -71,7 +71,7 @@ impl Keys {
                 Ok(Change::Alive(MemberId::parse(id)?, alive))
             }
             Some(("forget", id)) => Ok(Change::Forget(MemberId::parse(id)?, value.is_some())),
-            _ => Err("this version does not recognise the name of the key".to_owned()),
+            _ => Err("this release of Flamelake does not recognise the name of the etcd key".to_owned()),
         }
     }
 }

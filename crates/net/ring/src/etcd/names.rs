@@ -1,5 +1,6 @@
-//! A registry of unique names in etcd, for processes that must agree on one winner. The first caller binds a name to a holder, and later
-//! callers learn that holder. Releasing a name requires knowing its holder.
+//! A registry of unique names in etcd, for processes that must agree on one winner. Each caller proposes a *holder* (a string that
+//! identifies the claim) for a name. The first proposal is stored, and later callers receive it. To release a name, the caller must know
+//! its holder.
 //!
 //! Names are opaque to this module. The stored keys and values are described in `docs/design/ring.md#format-version-1`.
 
@@ -14,7 +15,7 @@ use crate::error::StoreError;
 /// Maximum number of names in one listing. Names are normally released soon, and remain only after a crash.
 const LISTED_MAX: i64 = 10_000;
 
-/// Binds unique names to holders in etcd. Connects on the first call.
+/// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
 pub struct EtcdNames {
     store: EtcdStore,
@@ -29,7 +30,8 @@ impl EtcdNames {
         Ok(Self { store: EtcdStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
     }
 
-    /// Binds the name unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
+    /// Claims `name` for `holder`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
+    /// may not have been stored.
     #[boxed]
     pub async fn bind(&self, name: &str, holder: &str) -> Result<String, StoreError> {
         let key = format!("{}{name}", self.root);
@@ -55,7 +57,7 @@ impl EtcdNames {
         found.value_str().map(str::to_owned).map_err(|_| broken())
     }
 
-    /// Frees the name if it is bound to `holder`.
+    /// Frees `name` for new claims, but only if `holder` is the one that has claimed it.
     #[boxed]
     pub async fn release(&self, name: &str, holder: &str) -> Result<(), StoreError> {
         let key = format!("{}{name}", self.root);
@@ -69,7 +71,7 @@ impl EtcdNames {
         self.store.call("free a name", release).await.map(drop)
     }
 
-    /// Returns the first 10,000 names with their holders.
+    /// Returns up to 10,000 claimed names, each with the holder that claimed it.
     #[boxed]
     pub async fn list(&self) -> Result<Vec<(String, String)>, StoreError> {
         let answer = self.store.call("list names", |client| {

@@ -12,7 +12,7 @@ use tracing::info;
 use crate::Caller;
 use crate::measure::outcome;
 
-/// Logged paths are truncated, because a path can be as long as the whole request head.
+/// Logged paths are truncated, because a path can be as long as the limit for all headers of the request.
 const PATH_CHARS_MAX: usize = 200;
 
 /// A request that attempts to change something.
@@ -41,8 +41,8 @@ impl Change {
         changes.then(|| Self::describe(request, token, tenants))?
     }
 
-    /// Describes a refused request for the audit log. Refused reads are included if they require the right `admin`. The tenant header is
-    /// omitted, because it could be a misplaced token.
+    /// Describes a refused request for the audit log. Refused reads are included if they require the permission `admin`. The tenant header
+    /// is omitted, because the client could have put a secret access token into it by mistake.
     pub(super) fn from_refused(required: Access, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
         let attempt = match is_for_admins(required) {
             true => Self::describe(request, token, None),

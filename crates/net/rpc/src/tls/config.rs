@@ -115,7 +115,7 @@ impl ListenTlsFiles {
         Self::from_keys("server.admin-tls", [cert_path, key_path, client_ca], client_auth)
     }
 
-    /// Checks that the keys are consistent. Returns `None` for plain text. The error names the invalid key.
+    /// Checks that the TLS configuration keys of a port are consistent. Returns `None` for plain text. The error names the invalid key.
     fn from_keys(
         prefix: &'static str,
         [cert, key, client_ca]: [&String; 3],

@@ -23,7 +23,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const HANDSHAKES_MAX: usize = 256;
 /// The response to a client that speaks plain HTTP. It is sent unencrypted, so that the client can read it.
 const PLAIN_TEXT_ANSWER: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\nContent-Length: 41\r\n\r\nThis port speaks TLS only: use https://.\n";
-/// How much of such a client's request is read and discarded, so that it gets to see the response.
+/// How much of a plain-HTTP request to a TLS port is read and discarded, so that the client gets to see the response.
 const PLAIN_TEXT_BYTES_MAX: usize = 64 << 10;
 const PLAIN_TEXT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The first byte of every TLS connection: the type of a handshake record.
@@ -61,7 +61,8 @@ impl ListenTls {
     /// Performs the handshake and returns the encrypted connection.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let handshake = async {
-            // Wait for the first byte before taking a slot, so that a silent client cannot block other handshakes.
+            // Wait for the first byte before taking one of the limited handshake slots, so that a silent client cannot block other
+            // handshakes.
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE_RECORD {
                 return Err(refuse_plain_text(stream, first[0]).await);

@@ -10,7 +10,8 @@ use super::files::{Pem, TlsError};
 /// The purpose of a certificate file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CertificateUse {
-    /// The chain that is presented to the other side. It expires when its first certificate expires.
+    /// The certificate chain that this process presents when it accepts or opens a connection. The file expires when its first certificate
+    /// expires.
     Own,
     /// The trusted CA certificates. The file expires when its last certificate expires.
     Authorities,

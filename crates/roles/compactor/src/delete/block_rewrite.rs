@@ -25,15 +25,15 @@ pub struct BlockRewrite<'a> {
     pub source: &'a BlockMeta,
     /// The id of the block to write.
     pub result: Ulid,
-    /// Whether the catalog has format 2, so that all processes can read blocks of version 2.
+    /// Whether the catalog has format version 2, which implies that all processes can read block format 2.
     pub is_format_2: bool,
     /// Maximum size of the rows held in memory during the rewrite.
     pub rows_bytes_max: u64,
 }
 
 impl<'a> BlockRewrite<'a> {
-    /// Rewrites the block without the rows that match a delete, and records the removed rows in the delete's folder for its receipt.
-    /// Returns `None` if no row is left.
+    /// Rewrites the block without the rows that match a delete, and records the removed rows in the delete's folder for its receipt (the
+    /// final report of the delete). Returns `None` if no row is left.
     pub fn apply_delete(
         self,
         delete: Ulid,

@@ -22,7 +22,8 @@ impl Compactor {
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
-        // Rebuild the catalog first. If it lacked some stored blocks, the fence would miss their rows.
+        // Rebuild the catalog first. If it lacked some stored blocks, the fence (the log positions up to which the delete applies) would
+        // miss their rows.
         let (_, state) = self.deps.catalog.rebuild(tenant).await?;
         folder.put_or_get(&Fence::new(self.now_ms(), state.version, state.log_ends())).await
     }

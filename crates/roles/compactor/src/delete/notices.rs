@@ -1,7 +1,8 @@
-//! Notices: empty marker objects, one for each unfinished delete. With one listing of them, the owner of a tenant finds the deletes that
-//! other processes have accepted.
+//! Notices: empty marker objects, one for each unfinished delete. With one listing of them, the compactor that is responsible for a tenant
+//! finds the deletes that other processes have accepted.
 //!
-//! A notice is only a hint. It is written after the delete's request object, and removed after the delete's receipt is written.
+//! A notice is only a hint. It is written after the delete's request object, and removed after the delete's receipt (its final report) is
+//! written.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ pub(super) async fn put(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Result<
     bucket.put(&format!("{FOLDER}{tenant}/{id}"), Bytes::new()).await
 }
 
-/// Returns the keys of all notices, by tenant.
+/// Returns the keys of all notices (the marker objects of unfinished deletes), by tenant.
 pub(super) async fn list(bucket: &Bucket) -> Result<BTreeMap<TenantId, Vec<String>>, StorageError> {
     let mut notices: BTreeMap<TenantId, Vec<String>> = BTreeMap::new();
     for entry in bucket.list(FOLDER).await? {

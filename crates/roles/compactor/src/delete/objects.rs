@@ -28,8 +28,8 @@ pub(super) struct Rewritten {
     pub(super) format: u32,
     pub(super) at_ms: i64,
     pub(super) version: u64,
-    /// The blocks that had files but were not live when the rewrite ended. They may hold deleted rows, so the receipt is written only after
-    /// their files are deleted.
+    /// The blocks that had files but were not in the catalog when the delete finished rewriting blocks. They may hold deleted rows, so the
+    /// delete is reported as done only after their files are removed.
     pub(super) waiting: BTreeSet<Ulid>,
     /// False if an earlier release wrote this record. Such releases did not fill in `remaining`.
     #[serde(default)]
@@ -89,7 +89,8 @@ impl Rewritten {
         }
     }
 
-    /// The live blocks that may still contain matching rows, because a repair or restore has made them or their sources live again.
+    /// Returns the live blocks that may still contain rows that match the delete. A catalog repair or a restored backup has brought back
+    /// these blocks, or the blocks from which they were merged.
     pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
@@ -209,8 +210,8 @@ impl DeleteFolder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
-        // If a block still had matches, then the rewrites of its sources were never committed: they lost a race with a merge or another
-        // delete. Leave their records out, so that no row is counted twice.
+        // Suppose block A was merged into block B, and B still had matching rows. Then the rewrite of A was never committed: it lost a race
+        // with a merge or another delete. Leave out the record of A, so that no row is counted twice.
         let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
         all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)

@@ -1,4 +1,5 @@
-//! The last step of a delete: waits until the files and logs that held the deleted rows are gone, then writes the receipt.
+//! The last step of a delete: waits until the files and logs that held the deleted rows are gone, then writes the receipt (the final report
+//! of the delete).
 
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::Request;
@@ -12,8 +13,8 @@ use crate::Compactor;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// Returns `true` once the receipt is written, and `false` while old files are still waiting to be swept. The live blocks of `state`
-    /// must not contain matching rows.
+    /// Finishes a delete. Returns `true` once its final report (the receipt) is written, and `false` while old block files still await
+    /// removal. The live blocks of `state` must not contain matching rows.
     pub(super) async fn purge(
         &self,
         tenant: &TenantId,
@@ -24,8 +25,8 @@ impl Compactor {
     ) -> Result<bool, DeleteError> {
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
         let non_live = self.non_live_blocks(tenant, state).await?;
-        // Blocks that were removed after the rewrite contain no matching rows. An uncommitted upload may contain some if it began before
-        // the rewrite ended.
+        // Decide which blocks outside the catalog may still hold deleted rows. A block that left the catalog after the delete finished
+        // rewriting has none. An uncommitted upload may have some if it began before the rewriting finished.
         let is_in_the_way = |block: &_| {
             let block: &flamelake_block::meta::Ulid = block;
             rewritten.waiting.contains(block)

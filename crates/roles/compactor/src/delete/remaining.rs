@@ -1,4 +1,4 @@
-//! Finds the profiles that may match a delete but cannot be removed, so that the receipt can report them
+//! Finds the profiles that may match a delete but cannot be removed, so that the receipt (the final report of the delete) can report them
 //! (docs/design/hourly-sums.md#deletes).
 
 use std::collections::BTreeSet;
@@ -16,8 +16,8 @@ use flamelake_wire::deletes::{Remaining, WholeHours};
 use crate::Compactor;
 use crate::error::MergeError;
 
-/// Maximum total length of the service names in the selector that the receipt suggests for deleting the remaining sums. Above it, the
-/// services are left out, so that the selector fits into a request.
+/// A delete's final report suggests a selector for deleting the hourly sums that remain. This is the maximum total length of the service
+/// names in that selector. Above it, the services are left out, so that the selector fits into a request.
 const SERVICE_BYTES_MAX: usize = 4 << 10;
 
 /// A summary of the hourly sums that may match a delete but were kept.
@@ -27,7 +27,7 @@ struct KeptSums {
     /// The start times of the first and the last affected hour, in Unix milliseconds.
     hours: Option<(i64, i64)>,
     services: BTreeSet<String>,
-    /// The labels that the delete's selector uses, but that were dropped when some of the sums were created.
+    /// The labels that the delete's selector uses, but that were dropped when some of the hourly sums were created.
     lost_labels: BTreeSet<String>,
     /// Whether the delete's time range covers only a part of an affected hour.
     is_hour_cut: bool,
@@ -93,8 +93,8 @@ impl Compactor {
                 let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::to_summary(row, true)) {
-                        // Skip sums that end before the delete's range. If the profiles had no duration, the end of the sum is unknown, so
-                        // it is not skipped.
+                        // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the
+                        // sum is unknown, so the sum is not skipped.
                         if sum.end_ms > sum.first_ms && sum.end_ms <= start {
                             continue;
                         }

@@ -24,7 +24,7 @@ impl DeleteRequest {
         end: Option<TimestampMs>,
     ) -> Result<Self, StatusError> {
         if selector.len() > SELECTOR_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("selector has more than {SELECTOR_BYTES_MAX} bytes")));
+            return Err(StatusError::invalid_argument(format!("selector has more than {SELECTOR_BYTES_MAX} bytes, which is the limit: shorten it")));
         }
         if selector.trim().is_empty() {
             return Err(StatusError::invalid_argument("selector is empty: write {} to delete everything"));
@@ -38,7 +38,8 @@ impl DeleteRequest {
     }
 
     /// Refuses a delete whose selector keeps some samples by span id or trace id. A query can filter single samples, but a delete removes
-    /// whole profiles, so it would destroy more than the same selector shows. Requests that were accepted earlier are not checked again.
+    /// whole profiles, so it would destroy more than the same selector shows. Delete requests that are already stored are not checked
+    /// again.
     pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
         let keeps_samples = |matcher: &&Matcher| IdMatcher::new(matcher).is_some() && matcher.matches_value("");
         match self.predicate.selector.matchers().iter().find(keeps_samples) {

@@ -68,7 +68,7 @@ impl Compactor {
                         found = true;
                         state = self.rewrite_block(tenant, folder, &state, &meta, predicate).await?;
                     }
-                    // The block may have been removed and swept since the state was loaded.
+                    // Since the catalog state was loaded, the block may have been removed from the catalog and its files deleted.
                     Err(error) if error.missing_block().is_some() => {
                         if self.deps.catalog.load(tenant).await?.blocks.contains_key(&meta.ulid) {
                             return Err(error.into());
@@ -143,7 +143,8 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Arc<CatalogState>, DeleteError> {
         let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
-        // Write the record before the commit. After a crash in between, the receipt would otherwise not count these rows.
+        // Store the counts of removed rows before the commit. In the opposite order, a crash in between would leave these rows out of the
+        // delete's final report.
         folder.put_removed(&removed).await?;
         let outcome =
             self.deps.catalog.replace(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted).await?;

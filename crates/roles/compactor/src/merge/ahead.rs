@@ -19,7 +19,7 @@ const NEEDS: ReadRequirements = ReadRequirements {
     samples: Some(SampleNeeds::Each(SampleColumns { spans: false, traces: false })),
 };
 
-/// Consecutive services that are prefetched together, with their inputs.
+/// Consecutive services that are prefetched together, with their partitions in the source blocks.
 #[derive(Debug, Default)]
 pub(super) struct PrefetchRun {
     pub(super) services: Vec<(String, Vec<Input>)>,
@@ -27,7 +27,7 @@ pub(super) struct PrefetchRun {
     bytes: u64,
 }
 
-/// Groups the services into runs. Each run either reads at most `bytes_max` or has a single service.
+/// Groups consecutive services for prefetching. Each group (a run) either reads at most `bytes_max` or has a single service.
 pub(super) fn runs(
     readers: &[BlockReader],
     services: BTreeMap<String, Vec<Input>>,
@@ -53,8 +53,8 @@ pub(super) fn runs(
     Ok(runs)
 }
 
-/// Fetches the tables of a run from all source blocks concurrently. The tables stay in memory until the returned guards are dropped. A
-/// service larger than `bytes_max` is not prefetched, because it is read in large requests anyway.
+/// Fetches the tables of a group of services from all source blocks concurrently. The tables stay in memory until the returned guards are
+/// dropped. A service larger than `bytes_max` is not prefetched, because it is read in large requests anyway.
 pub(super) async fn fetch(
     readers: &[BlockReader],
     run: &PrefetchRun,

@@ -1,8 +1,9 @@
 //! The blocks that a merge writes: which rows each of them gets, and which rows its `block.json` claims.
 //!
-//! A `block.json` claims rows by naming a shard and ranges of write-ahead logs. Together, the results must claim exactly what the sources
-//! did, even where there are no rows. Otherwise a repair of the catalog could not tell an empty part from a missing one. So an empty shard
-//! gets a block, and an empty period is added to its neighbour.
+//! A `block.json` *claims* the rows that the block is responsible for. It names a shard (a subset of the tenant's services) and ranges of
+//! write-ahead logs. Together, the result blocks must claim exactly what the source blocks did, even where there are no rows. Otherwise a
+//! repair of the catalog could not tell an empty part from a missing one. So an empty shard gets a block, and an empty time period is added
+//! to the neighbouring block.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,7 @@ use super::rows::UsedStacks;
 use crate::error::MergeError;
 use crate::plan::Task;
 
-/// The blocks that one merge is writing. They differ either in their shards or in their time periods.
+/// The blocks that one merge is writing. They differ either in their shards (subsets of the tenant's services) or in their time periods.
 pub(super) struct ResultBlocks {
     parts: Vec<Part>,
     is_version_2: bool,
@@ -53,7 +54,7 @@ impl ResultBlocks {
         {
             return Err(MergeError::MixedShards);
         }
-        // Keep version 2 if any source has it, even if the tenant's catalog was lost and recreated in format 1.
+        // Keep block format 2 if any source block has it, even if the tenant's catalog was lost and recreated in format 1.
         let is_version_2 =
             is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > VERSION);
         let mut parts = Vec::new();
@@ -73,7 +74,8 @@ impl ResultBlocks {
         Ok(Self { parts, is_version_2, is_hourly: is_hourly || task.hourly_labels.is_some(), hourly_labels })
     }
 
-    /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with its share of the period.
+    /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with the part of `period` that it
+    /// covers.
     pub(super) fn targets(&self, service: &str, period: Period) -> Result<Vec<(usize, Period)>, MergeError> {
         let own = Shard::for_service(service);
         let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
@@ -81,8 +83,8 @@ impl ResultBlocks {
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
     }
 
-    /// Adds series to a result block, and returns the parts of its files that are ready for upload. If a partition is written in several
-    /// calls, the first call must pass in `used` the stacks that all the calls use.
+    /// Adds series to a result block, and returns the parts of its files that are ready for upload. A partition (the data of one service)
+    /// may be written in several calls. In the first call, `used` must then list the stacks of all these calls.
     pub(super) async fn write(
         &mut self,
         at: usize,
@@ -101,7 +103,7 @@ impl ResultBlocks {
         .await
     }
 
-    /// Ends a partition that was written in several steps.
+    /// Ends a partition (the data of one service) that was written in several steps.
     pub(super) async fn end_partition(&mut self, at: usize) -> Result<Vec<(String, Bytes)>, MergeError> {
         let Some(open) = self.parts[at].open.take() else { return Ok(Vec::new()) };
         self.encode(at, |part| part.writer.end_partition(open)).await
@@ -169,8 +171,9 @@ impl ResultBlocks {
     }
 }
 
-/// Returns the log ranges of `source` that the result block for the period `own` covers, if any. If all rows of the source are in one of
-/// the `periods`, its ranges are not divided by time, which keeps the lists in `block.json` short.
+/// Returns which of the write-ahead log ranges of the block `source` go into the metadata of the result block for the period `own`. If all
+/// rows of `source` are in one of the `periods`, that period's block gets all the ranges undivided, and the others get `None`. This keeps
+/// the lists in `block.json` short.
 fn claimed_ranges(source: &BlockMeta, own: Period, periods: &[Period]) -> Option<Vec<LogRange>> {
     let has_all_rows = |period: &&Period| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
     match periods.iter().find(has_all_rows) {

@@ -1,4 +1,4 @@
-//! Merges the rows of some series from all inputs, and drops duplicate and deleted profiles.
+//! Merges the rows of some series from all source blocks, and drops duplicate and deleted profiles.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -16,16 +16,17 @@ use crate::error::MergeError;
 
 const ALL_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
 
-/// Reads and merges the rows of one service's inputs.
+/// Reads the rows of one service from all source blocks, and merges them.
 #[derive(Debug)]
 pub(super) struct RowsMerger<'a> {
     readers: &'a [BlockReader],
     inputs: &'a [Input],
-    /// A series larger than this is read in slices.
+    /// A series with more bytes of rows than this is read in several parts, divided by time.
     bytes_max: u64,
 }
 
-/// The stacks that a partition will use, and its number of samples. Both may include duplicates that are dropped later.
+/// The stacks that a partition of the merged block will use, and the partition's number of samples. Both may include duplicate profiles
+/// that are dropped later.
 #[derive(Debug)]
 pub(super) struct UsedStacks {
     pub(super) stacks: Vec<bool>,
@@ -38,9 +39,9 @@ struct SeriesBuilder<'a> {
     rows: SeriesRows,
     /// The index of the source block that is being read.
     source: usize,
-    /// The ids of the profiles from earlier sources.
+    /// The ids of the profiles from the source blocks that were already read.
     seen: HashSet<ProfileId>,
-    /// Duplicates that may be in another slice of the series; see [`Slice::repeated`].
+    /// The duplicate profiles of a series that is read in several parts. Their first copy may be in another part; see [`Slice::repeated`].
     repeated: &'a HashSet<(usize, ProfileId)>,
     filter: RowFilter,
     is_too_large: bool,
@@ -59,8 +60,8 @@ impl<'a> RowsMerger<'a> {
         Self { readers, inputs, bytes_max }
     }
 
-    /// Reads the rows of a slice in `period`, with the series in the given order. The profiles of a series are unordered, because the writer sorts
-    /// them.
+    /// Reads the rows of a slice (a part of a service's rows that fits into memory) in `period`, with the series in the given order. The
+    /// profiles of a series are unordered, because the writer sorts them.
     pub(super) async fn rows(
         &self,
         slice: &Slice,
@@ -80,8 +81,8 @@ impl<'a> RowsMerger<'a> {
         Ok(builders.into_iter().map(|one| one.rows).collect())
     }
 
-    /// Finds the stacks that [`rows`](Self::rows) will return for some slices. The writer needs them in advance, because it writes the
-    /// symbols before the rows, and must write only those that are used.
+    /// Finds the stacks that [`rows`](Self::rows) will return for some slices (parts of a service's rows that fit into memory). The writer
+    /// needs them in advance, because it writes the symbols before the rows, and must write only those that are used.
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],
@@ -96,7 +97,8 @@ impl<'a> RowsMerger<'a> {
             let wanted = find_in_input(series.iter().copied(), at);
             let stored = &reader.meta().partitions[usize::from(input.part)];
             let is_inside = period.first_ns <= stored.min_time_ns && stored.max_time_ns <= period.last_ns;
-            // A stored partition has only used symbols, so one that is copied whole need not be read twice.
+            // A source partition contains only stacks that its rows use. So if all its rows are copied, all its stacks are used, and the
+            // rows need not be read to find them.
             if keeps_all && is_inside && wanted.len() as u64 == stored.series {
                 match &input.stacks {
                     Some(stacks) => stacks.iter().for_each(|stack| used.stacks[*stack as usize] = true),
@@ -149,7 +151,7 @@ impl<'a> RowsMerger<'a> {
     }
 }
 
-/// For one input, maps the series ids in that input to the positions of the merged series in `series`.
+/// Maps the series ids of the source partition `input` to the positions of the matching merged series in `series`.
 fn find_in_input<'a>(series: impl Iterator<Item = &'a MergedSeries>, input: usize) -> BTreeMap<u32, usize> {
     let ids = |(to, one): (usize, &'a MergedSeries)| {
         one.from.iter().filter(move |from| from.0 == input).map(move |from| (from.1, to))
@@ -170,8 +172,8 @@ impl<'a> SeriesBuilder<'a> {
         Self { rows, source: 0, seen: HashSet::new(), repeated, filter: series.filter.clone(), is_too_large: false }
     }
 
-    /// Switches to the next source, whose rows may duplicate those of earlier sources. Duplicates within one source are kept, because they
-    /// were pushed twice.
+    /// Switches to the next source block, whose rows may duplicate those of earlier blocks. Duplicates within one block are kept, because
+    /// they were pushed twice.
     fn start_source(&mut self, source: usize) {
         if self.source != source {
             self.source = source;
@@ -182,7 +184,7 @@ impl<'a> SeriesBuilder<'a> {
     fn append(&mut self, batch: &SampleBatch<'_>, stacks: Option<&[u32]>, counts: &mut MergeCounts) {
         counts.profiles += batch.profiles.len() as u64;
         counts.samples += batch.stacks.len() as u64;
-        // Copy runs of profiles with the same outcome at once. Usually the whole batch is one run.
+        // Copy consecutive profiles together if they are all kept. Usually that applies to the whole batch.
         let Self { rows, source, seen, repeated, filter, is_too_large } = self;
         let outcome = |row: &ProfileRow| {
             if filter.drops(row) {

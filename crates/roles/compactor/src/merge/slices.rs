@@ -11,10 +11,12 @@ use flamelake_model::{ProfileId, TimestampNs};
 use super::{Input, MergedSeries};
 use crate::error::MergeError;
 
-/// Maximum number of slices for one series. Each becomes a partition, and partition numbers have 16 bits.
+/// Maximum number of time ranges into which one oversized series is divided. Each range becomes a partition of the block, and partition
+/// numbers have 16 bits.
 const PIECES_MAX: u64 = 1024;
 
-/// The memory that the block writer holds until a partition ends: per profile for its row and columns, and per sample for the rollups.
+/// The bytes that the block writer keeps in memory until it has finished a partition (the data of one service). It needs memory for each
+/// profile's row and columns, and for each sample in the precomputed sums (rollups).
 const KEPT_PROFILE_BYTES: u64 = 128;
 const KEPT_SAMPLE_BYTES: u64 = 8;
 
@@ -23,8 +25,8 @@ const KEPT_SAMPLE_BYTES: u64 = 8;
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
     pub(super) period: Period,
-    /// The duplicate profiles, as pairs of reader index and profile id. The first copy is in an earlier source, possibly in another slice.
-    /// Empty if the slice holds whole series.
+    /// The duplicate profiles, as pairs of source block index and profile id. The first copy of each is in an earlier source block,
+    /// possibly in another time range of the series. Empty if this slice holds whole series.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
 }
 
@@ -36,7 +38,8 @@ struct ProfileEntry {
     bytes: u64,
 }
 
-/// Splits the series into slices of about `bytes_max` at most. Profiles with the same timestamp are never split, so they can exceed it.
+/// Divides a service's series into parts (slices) of at most about `bytes_max` bytes. Profiles with the same timestamp stay together, so a
+/// slice can exceed that size.
 pub(super) async fn slices(
     readers: &[BlockReader],
     inputs: &[Input],
@@ -56,14 +59,15 @@ pub(super) async fn slices(
     Ok(out)
 }
 
-/// Groups the slices that are written as one partition. Fewer partitions are better, because each one repeats the symbols and has its own
-/// precomputed sums.
+/// Groups the slices (parts of a service's rows) that are written as one partition of the block. Fewer partitions are better, because each
+/// one repeats the symbol table and has its own precomputed sums.
 pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Slice>> {
     let mut partitions = Vec::<Vec<Slice>>::new();
     let mut room = None::<u64>;
     for slice in slices {
         let kept = |one: &MergedSeries| one.profiles * KEPT_PROFILE_BYTES + one.samples * KEPT_SAMPLE_BYTES;
-        // The time slices of one series must go into separate partitions, because a partition can contain each label set only once.
+        // If one series is divided by time, its parts must go into separate partitions of the block. A partition can contain each series
+        // only once.
         let bytes = slice.period.is_always().then(|| slice.series.iter().map(kept).sum::<u64>());
         let take_from = |room: u64| room.checked_sub(bytes?);
         room = room.and_then(take_from);
@@ -126,8 +130,8 @@ async fn split_by_time(
     Ok(Period::divide(&starts[1..]).into_iter().map(piece).collect())
 }
 
-/// Finds the profiles that an earlier source also has. The entries must be grouped by source. Duplicates within one source are kept,
-/// because they were pushed twice.
+/// Finds the profiles that an earlier source block also has. The entries must be grouped by source block. Duplicates within one block are
+/// kept, because they were pushed twice.
 fn repeated(entries: &[ProfileEntry]) -> HashSet<(usize, ProfileId)> {
     let mut ids = HashSet::new();
     let mut out = HashSet::new();
@@ -139,7 +143,8 @@ fn repeated(entries: &[ProfileEntry]) -> HashSet<(usize, ProfileId)> {
     out
 }
 
-/// The start time of each slice. The first is `i64::MIN`.
+/// Returns the times at which an oversized series is divided into parts that fit into memory: the start time of each part. The first is
+/// `i64::MIN`.
 fn starts(entries: &mut [ProfileEntry], bytes_max: u64) -> Vec<i64> {
     entries.sort_unstable_by_key(|row| row.time_ns);
     let mut starts = vec![i64::MIN];

@@ -46,8 +46,8 @@ impl Uploads {
         if let Err(MergeError::Upload { source, .. }) = &stored
             && source.code() == ErrorCode::ResourceExhausted
         {
-            // Delete the uploaded files now, because the sweeper would leave them on the full disk for a day. `block.json` is deleted
-            // first, so that an interruption does not leave a block that looks damaged.
+            // Delete the uploaded files now, because the sweeper (the task that deletes unused files) would leave them on the full disk for
+            // a day. `block.json` is deleted first, so that an interruption does not leave a block that looks damaged.
             for (file, _) in block.files.iter().rev() {
                 if self.bucket.delete(&format!("{}{file}", self.folder)).await.is_err() {
                     break;

@@ -1,7 +1,7 @@
 //! Plans where blocks are cut by time (docs/design/shards.md#rows-belong-to-their-own-time).
 //!
 //! A retried push can be stored by two ingesters, and a merge drops the duplicate only if it reads both copies. The copies have the same
-//! service and time. So blocks are cut and merged until no two blocks of a shard overlap in time.
+//! service and time. So blocks are cut and merged until no two blocks of a shard (a subset of the tenant's services) overlap in time.
 //!
 //! All lists of blocks here are sorted by the time of their oldest rows. A `take_…` function removes the blocks that it plans for from the
 //! list.
@@ -13,9 +13,11 @@ use flamelake_block::meta::BlockMeta;
 
 use super::{Job, PlanLimits, RESTING_SHARE, Task, groups, rest_ends_ns};
 
-/// Maximum number of cuts per job. A job thus writes at most 16 blocks, as a split does.
+/// Maximum number of times at which one job divides its rows. A job thus writes at most 16 blocks, the same limit as for dividing by
+/// service.
 const CUTS_MAX: u64 = 15;
-/// A level-1 window is cut into at most this many parts. Each part repeats the symbols, so shorter parts would hardly be smaller.
+/// The blocks of one short merge window (level 1) are divided by time into at most this many parts. Each part repeats the symbol table, so
+/// shorter parts would hardly be smaller.
 const PARTS_PER_WINDOW_MAX: i64 = 128;
 
 /// Removes from `blocks` those that span several days and whose first day is complete. Returns the tasks that cut them by day, and the
@@ -52,8 +54,9 @@ pub(super) fn take_across_days(
     (tasks, due.iter().map(|block| windows_of(block, day_ns)).collect())
 }
 
-/// Removes from `blocks` those of incomplete days that overlap another ingester's block in an earlier level-1 window, and returns the tasks
-/// that cut them. Without the cut, duplicates in the two blocks would be removed only when the whole day is merged.
+/// Plans the cuts of blocks that reach back into an earlier short merge window and overlap another ingester's block there. This applies
+/// only to days that are not complete. Removes these blocks from `blocks` and returns their tasks. Without the cut, profiles that are in
+/// both blocks would be deduplicated only when the whole day is merged.
 pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let [window_ns, day_ns] = limits.windows_ns;
     let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
@@ -77,8 +80,9 @@ pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLim
     tasks
 }
 
-/// Plans the tasks for a shard whose complete window is too large for one job. Blocks that overlap in time are cut until they fit into a
-/// job, and then merged. Adjacent blocks that do not overlap are merged only afterwards.
+/// Plans the tasks for blocks that belong to one finished merge window but are too large for a single merge. Blocks that overlap in time
+/// are divided by time until the parts fit into a merge, and are then merged. Adjacent blocks that do not overlap are merged only
+/// afterwards.
 pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let merges = |blocks: &[&BlockMeta]| {
         let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
@@ -105,7 +109,7 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
     if !tasks.is_empty() {
         return tasks;
     }
-    // Do not merge across a block that stays unchanged, because the result would overlap that block in time.
+    // Do not merge the blocks before and after a block that stays unchanged. The result would overlap the unchanged block in time.
     let stays =
         |block: &&BlockMeta| overlapping.contains(&block.ulid) || is_resting(block) || block.bytes >= limits.bytes_max;
     blocks.split(stays).flat_map(merges).collect()

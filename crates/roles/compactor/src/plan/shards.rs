@@ -1,8 +1,9 @@
 //! Plans merges and splits for a catalog of format 2 (docs/design/shards.md#merging).
 //!
-//! The size of a window determines its number of shards. Blocks of larger shards are split until they match that number. Then the blocks of
-//! each shard are merged until no two adjacent blocks fit into one job. A split makes shards smaller and a merge reduces the number of
-//! blocks, so compaction terminates.
+//! A *shard* is a subset of the tenant's services, and a *window* is a fixed period whose blocks are merged together. The amount of data in
+//! a window determines its number of shards. Blocks that cover more than one of these shards are split. Then the blocks of each shard are
+//! merged until no two adjacent blocks fit into one job. A split makes shards smaller and a merge reduces the number of blocks, so
+//! compaction terminates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,13 +14,14 @@ use flamelake_catalog::is_part_of_a_flush;
 
 use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns, weeks};
 
-/// One job writes at most `2^SPLIT_BITS_MAX` blocks. With more, the blocks would be so small that the requests cost more than a second
-/// split.
+/// A job that divides blocks by service (a split) writes at most `2^SPLIT_BITS_MAX` blocks. With more, the blocks would be so small that
+/// their requests to the bucket would cost more than splitting twice.
 const SPLIT_BITS_MAX: u8 = 4;
 /// Maximum number of blocks that one plan rewrites only to add the precomputed sums that they lack.
 const REWRITES_MAX: usize = 4;
 
-/// The blocks whose newest rows are in one window, by shard and in the order of their oldest rows.
+/// The blocks whose newest rows are in one merge window. They are grouped by shard (a subset of the tenant's services), and sorted by their
+/// oldest rows.
 struct Window<'a> {
     number: i64,
     level: u32,
@@ -27,10 +29,11 @@ struct Window<'a> {
     shards: BTreeMap<Shard, Vec<&'a BlockMeta>>,
 }
 
-/// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `excluded` are ignored.
+/// Returns merge tasks, no two of which use the same block. Tasks of merge level 1 come before level 2, and older time windows come first.
+/// Blocks in `excluded` are ignored.
 ///
-/// The choice of the compactor for a block does not depend on other blocks. So the compactors (`compactors` is their number) rarely pick
-/// the same block, even if they plan with different versions of the catalog.
+/// `compactors` is the number of compactors. Which of them gets a block does not depend on other blocks. So two compactors rarely pick the
+/// same block, even if they plan with different versions of the catalog.
 pub fn plan_shards<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
@@ -54,8 +57,8 @@ pub fn plan_shards<'a>(
         tasks.extend(own);
     }
     tasks.extend(by_day);
-    // Do not merge a day while its level-1 windows are being merged, or while pending cuts will add rows to it. Each such result would
-    // cause the whole day to be rewritten.
+    // Do not merge a whole day while shorter windows of that day are being merged. Also wait while blocks that span several days are still
+    // to be divided, which adds blocks to this day. Each such new block would cause the whole day to be rewritten.
     let is_busy = |day: &i64| busy_days.contains(day) || days_to_cut.iter().any(|days| days.contains(day));
     let mut unsummed = Vec::new();
     for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !is_busy(&day.number)) {
@@ -98,7 +101,7 @@ pub(crate) fn next_change_ns<'a>(
     blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// Whether a block should be rewritten to add precomputed sums. This waits until all members read version 3, because an earlier release
+/// Whether a block should be rewritten to add precomputed sums. This waits until all processes can read block format 3. An earlier release
 /// would drop `has_sums` from the catalog, and the block would be rewritten again and again.
 fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
     let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN)
@@ -128,11 +131,12 @@ impl Window<'_> {
         let bits = self.bits(limits);
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
-            // Consecutive shards and windows go to different compactors.
+            // Spread the tasks: consecutive time windows, and consecutive shards (subsets of the tenant's services), go to different
+            // compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
             let task = |blocks, split_bits, lane| Task { split_bits, lane, ..Job { level: self.level, blocks }.into() };
-            // Split a shard that is too large. Merge the blocks of any other shard, but only when no enclosing shard is left whose split
-            // would add rows to it.
+            // If this shard (a subset of the tenant's services) is too large, split its blocks. Otherwise merge them, but wait while a
+            // larger shard that contains this one still has to be split. That split would add blocks to this shard.
             if shard.bits() < bits {
                 let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -155,16 +159,19 @@ impl Window<'_> {
         tasks
     }
 
-    /// Groups the blocks of a shard that is too large. While the window is open, only full groups are split.
+    /// Groups the blocks of an oversized shard (a subset of the tenant's services) into the jobs that split them. Until the time window has
+    /// ended, only groups with the maximum number of blocks are returned.
     fn splits(&self, blocks: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
-        // A split holds only one service in memory at a time, so it can also process a block that is too large for any group.
+        // A job that divides blocks by service holds only one service in memory at a time, so it can also process a block that is too large
+        // for any group.
         groups.extend(blocks.iter().filter(|block| block.bytes >= limits.bytes_max).map(|block| vec![block.ulid]));
         groups
     }
 
-    /// Groups the blocks of a shard that has its final size. While the window is open, only full groups of new blocks are merged.
+    /// Groups into merge jobs the blocks of a shard (a subset of the tenant's services) that needs no further split. Until the time window
+    /// has ended, only groups with the maximum number of new blocks are returned.
     fn merges(&self, blocks: &[&BlockMeta], limits: &PlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
         let is_ready = |block: &&BlockMeta| match self.is_complete {
             true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
@@ -175,9 +182,11 @@ impl Window<'_> {
         groups
     }
 
-    /// Returns the base-2 logarithm of the window's number of shards. Shards are never joined, so the number never decreases.
+    /// Returns into how many shards (subsets of the services) this time window is divided, as a base-2 logarithm: 3 means 8 shards. Shards
+    /// are never joined, so the number never decreases.
     fn bits(&self, limits: &PlanLimits) -> u8 {
-        // Returns how many halvings bring `size` down to `max / share`. The margin leaves the shards room to grow.
+        // If `size` exceeds `max`, returns how many halvings bring it down to `max / share`; otherwise 0. Aiming below `max` leaves the
+        // resulting blocks room to grow.
         let needed = |size: u64, max: u64, share: u64| match size > max {
             true => (size.div_ceil((max / share).max(1)) - 1).checked_ilog2().map_or(0, |bits| bits + 1),
             false => 0,
@@ -191,7 +200,7 @@ impl Window<'_> {
         self.shards.keys().map(|shard| shard.bits()).fold(wanted.min(useful) as u8, u8::max)
     }
 
-    /// Returns a lower bound for the number of services in the window. The bound becomes exact as the blocks are merged.
+    /// Returns a lower bound for the number of services in this time window. The bound becomes exact as the blocks are merged.
     fn services(&self) -> usize {
         let mut by_bits = [0; Shard::BITS_MAX as usize + 1];
         for (shard, blocks) in &self.shards {

@@ -11,13 +11,14 @@ use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
-/// A week is merged this many days after its end, to allow for late rows. It is cut into days this many days before its first day begins to
-/// expire.
+/// The blocks of a week are merged this many days after its end, to allow for late rows. The merged block is cut back into days this many
+/// days before its first day begins to expire.
 const MARGIN_DAYS: i64 = 1;
-/// A week is merged only if the result can stay for this many days, because merging and cutting it rewrites its rows twice.
+/// A week is merged only if the merged block can stay for this many days before it must be divided into days again for the retention.
+/// Merging and dividing rewrite its rows twice.
 const STAY_DAYS_MIN: i64 = 14;
-/// Maximum number of profiles in the block of a week. A query whose range ends inside a block reads all profiles of the partitions that it
-/// needs, so the block of a week must not be much larger than the block of a busy day.
+/// Maximum number of profiles in the block of a week. A query whose range ends inside a block reads all profiles of the selected services
+/// in that block. So the block of a week must not be much larger than the block of a busy day.
 const PROFILES_MAX: u64 = 500_000;
 
 /// Removes from `blocks` the week blocks that do not have to be cut yet, and returns the tasks that merge days into weeks. The caller must
@@ -33,7 +34,8 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
                 && own.iter().map(|block| block.profiles()).sum::<u64>() <= PROFILES_MAX
                 && groups(own, limits).len() == 1
     };
-    // Skip a week in which one shard contains another. A merge reads only one shard, so it could miss the duplicate of a retried push.
+    // Skip a week whose blocks divide the services differently, so that one shard (a subset of the services) contains another. A merge
+    // reads only one shard, so it could miss the duplicate of a retried push.
     weeks.retain(|week, shards| {
         let is_nested = shards.keys().any(|shard| shard.ancestors().any(|larger| shards.contains_key(&larger)));
         shards.retain(|_, own| fits(own));

@@ -45,7 +45,7 @@ pub(crate) fn declares_average(query: &str) -> bool {
 /// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.
 fn sample_rate(text: &str) -> u32 {
     let rate = text.trim().parse::<f64>().ok().filter(|rate| (0.0..=f64::from(u32::MAX)).contains(rate));
-    // A rate of 0 has a special meaning, so a small positive rate must not be rounded down to 0.
+    // Do not round a small positive sample rate down to 0, because the decoders treat a rate of exactly 0 as a special case.
     rate.map_or(RATE_DEFAULT, |rate| if rate > 0.0 { rate.round().max(1.0) as u32 } else { 0 })
 }
 

@@ -1,4 +1,4 @@
-//! Property tests: every value reaches a frame exactly once, and damaged input causes only client errors.
+//! Property tests: every pushed value reaches the ingester exactly once, and damaged input causes only client errors.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! A generation: the rows of one tenant from one log with `from < seq <= to`, grouped by partition. A flush writes it into a block.
+//! A generation is the batch of in-memory rows that a flush writes into a block. It has one tenant's rows from the segments `from < seq <=
+//! to` of one write-ahead log, grouped by service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,15 +17,15 @@ use parking_lot::Mutex;
 use super::memory::SymbolAccount;
 use super::rows::{Chunk, ProfileSamples, SeriesHead};
 
-/// Estimated memory of a partition without its series and symbols. Half is for the first allocation of each collection, and half for the
-/// metadata that a flush writes for the partition.
+/// Estimated memory of a partition (the rows of one service) without its series and symbols. Half is for the first allocation of each
+/// collection, and half for the metadata that a flush writes for the partition.
 pub(crate) const PARTITION_BYTES: u64 = 2048;
 /// Estimated overhead of a symbol table beyond the size that it reports: the headers of its shared chunks, and its entry in the tenant's
 /// map.
 const TABLE_BYTES: u64 = 512;
 
-/// The symbol table of one service. It outlives generations, so that a recurring stack is interned only once. Its memory is counted until
-/// the last generation or query releases it.
+/// The symbol table of one service. It is kept across flushes, so that a recurring stack is interned only once. Its memory is counted until
+/// no rows and no query use it any more.
 #[derive(Debug)]
 pub(crate) struct PartitionSymbols {
     table: Mutex<SymbolTable>,
@@ -55,7 +56,8 @@ impl PartitionSymbols {
         self.table.lock().native_build_ids().map(Arc::from).collect()
     }
 
-    /// Interns the stacks of a frame, and counts the table's new size.
+    /// Adds the stacks of a profile to the symbol table, unless they are already in it. Then updates the memory that is counted for the
+    /// table.
     fn intern(&self, frame: &Frame, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
         table.intern(frame, stacks);
@@ -64,19 +66,20 @@ impl PartitionSymbols {
     }
 }
 
-/// Returns a new revision number, which is unique among all partitions of this process.
+/// Returns a new number that identifies one state of a service's in-memory rows, for cache keys. It is unique within this process.
 fn new_revision() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Rows of one service in a generation.
+/// The in-memory rows of one service, within one batch that is flushed together (a generation).
 #[derive(Debug)]
 pub(crate) struct PartitionHead {
     pub(crate) service_name: Arc<str>,
     pub(crate) symbols: Arc<PartitionSymbols>,
     pub(crate) series: Vec<SeriesHead>,
-    /// Changes with each appended frame. It is part of the cache key of sums, so outdated sums are never reused.
+    /// Changes whenever a profile is added to these rows. It is part of the key of cached query results, so outdated results are never
+    /// reused.
     pub(crate) revision: u64,
     by_labels: HashMap<Labels, u32, foldhash::fast::RandomState>,
     /// Maps fingerprints to series, so that a known series is found without building its labels.
@@ -93,9 +96,10 @@ pub(crate) struct AppendBuffers {
     stacks: Vec<u32>,
     /// The stack id in the upper 32 bits and the sample index in the lower 32 bits, because one integer sorts faster than a pair.
     order: Vec<u64>,
-    /// The entries of `order` whose value in the current column is not zero.
+    /// The entries of `order` whose value in the sample type that is being processed is not zero.
     kept: Vec<u64>,
-    /// For each sample type, whether all its values were zero in the groups processed so far.
+    /// For each sample type, whether all its values were zero so far. The samples of a profile are processed in groups that have the same
+    /// labels.
     is_empty: Vec<bool>,
     new: ProfileSamples,
 }
@@ -121,7 +125,7 @@ impl PartitionHead {
         above == 0 || self.series.iter().any(|series| series.chunks.iter().any(|chunk| newest(chunk) > above))
     }
 
-    /// Appends all series of a frame. Returns the number of bytes by which rows and series grew.
+    /// Appends all series of a profile. Returns the number of bytes by which rows and series grew.
     pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers) -> u64 {
         self.revision = new_revision();
         scratch.stacks.clear();
@@ -148,8 +152,8 @@ impl PartitionHead {
         growth
     }
 
-    /// Appends a profile without samples for each sample type that has no value in any group (see [`empty_profile`]). Such a profile
-    /// describes the whole process, so it gets the labels that all groups share.
+    /// Appends a profile without samples for each sample type whose values are all zero (see [`empty_profile`]). Such a profile describes
+    /// the whole process, so it gets only the labels that all series of the pushed profile share.
     #[cold]
     fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers, growth: &mut u64) {
         let Some((first, others)) = frame.groups.split_first() else { return };
@@ -158,7 +162,8 @@ impl PartitionHead {
         scratch.new.clear();
         scratch.new.row = Some(profile_row(frame, 0));
         for column in (0..frame.sample_types.len()).filter(|column| scratch.is_empty[*column]) {
-            // Invert the fingerprint, so that the series of empty profiles differs from the normal series with the same labels.
+            // Invert the bits of the label hash (the fingerprint), so that the series of empty profiles differs from the normal series with
+            // the same labels.
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
@@ -190,7 +195,7 @@ impl PartitionHead {
 }
 
 impl AppendBuffers {
-    /// Sorts the samples of a group by their stack id in the partition.
+    /// Sorts a group of samples that have the same labels, by their stack ids in the service's symbol table.
     fn order_samples(&mut self, frame: &Frame, group: &Group) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
@@ -199,8 +204,8 @@ impl AppendBuffers {
         self.order.sort_unstable();
     }
 
-    /// Collects the non-zero values of one column of the sorted samples. Returns `false` if all are zero, in which case the group gets
-    /// no profile of this sample type (docs/compatibility/ingest.md#series-and-their-types).
+    /// Collects the non-zero values of one sample type (`column`) from the sorted samples. Returns `false` if all are zero. The samples'
+    /// series then gets no profile of this sample type (docs/compatibility/ingest.md#series-and-their-types).
     fn gather(&mut self, frame: &Frame, column: usize) -> bool {
         let columns = frame.sample_types.len();
         let new = &mut self.new;
@@ -230,7 +235,8 @@ impl AppendBuffers {
     }
 }
 
-/// Builds the profile row for one sample type of a frame. The range of samples is filled in later, by the chunk that stores the row.
+/// Builds the profile row for one sample type of a pushed profile. The range of samples is filled in later, by the chunk that stores the
+/// row.
 fn profile_row(frame: &Frame, total: i64) -> ProfileRow {
     let Frame { time_ns, id, duration_ns, period, .. } = *frame;
     ProfileRow { time_ns, id, duration_ns, period, total, samples_start: 0, samples_end: 0 }
@@ -239,13 +245,14 @@ fn profile_row(frame: &Frame, total: i64) -> ProfileRow {
 /// The rows of one tenant from a contiguous range of segments of one log.
 #[derive(Debug)]
 pub(crate) struct Generation {
-    /// The name of the log, `<ingester>/<epoch>`.
+    /// The name of the log, `<ingester>/<epoch>`. The epoch is the id of one log of that ingester.
     pub(crate) log: String,
-    /// Exclusive start of the range: the watermark that the catalog should have for this log when this generation is committed.
+    /// Exclusive start of the range of log segments. When these rows are committed, the catalog's blocks should contain the log exactly up
+    /// to this segment.
     pub(crate) from: u64,
-    /// Last applied segment with rows of this tenant.
+    /// Inclusive end of the range of log segments: the last segment from which rows of this tenant were added.
     pub(crate) to: u64,
-    /// First segment with rows of this generation. It and later segments must be kept until the generation is committed.
+    /// The first log segment that has rows in this batch. It and later segments must be kept until the batch is in a committed block.
     pub(crate) first_seq: Option<u64>,
     /// Monotonic time at which the first row arrived.
     pub(crate) opened_at: Option<Duration>,

@@ -1,14 +1,14 @@
-//! Accounts for the memory of the head and enforces its limit (promise P5).
+//! Accounts for the memory of the head (the recent rows in memory) and enforces its limit (promise P5 in `ARCHITECTURE.md`).
 //!
-//! Memory is *reserved* before a segment is written, so that durable rows always fit. When the segment is applied, its rows count
-//! as *held*.
+//! Memory is *reserved* before rows are written to the write-ahead log, so that durable rows always fit. Once the rows have been added to
+//! the head, their memory counts as *held*.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::IngesterError;
 
-/// The memory of the head, summed over all tenants.
+/// Counts the memory that recent rows and their symbols use, summed over all tenants.
 #[derive(Debug)]
 pub(crate) struct MemoryAccount {
     held: AtomicU64,
@@ -37,7 +37,7 @@ impl MemoryAccount {
         let _ = self.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(held.saturating_sub(bytes)));
     }
 
-    /// Bytes of rows and symbols, retained ones included.
+    /// The bytes of rows and symbols in memory, including rows that are already in blocks and are kept only for queries.
     pub(crate) fn used_bytes(&self) -> u64 {
         self.held.load(Ordering::Relaxed)
     }
@@ -47,24 +47,25 @@ impl MemoryAccount {
         self.max
     }
 
-    /// Whether more than three quarters of the limit are in use. The ingester then drops retained rows and flushes early.
+    /// Whether more than three quarters of the limit are in use. The ingester then drops the rows that are already in blocks, and flushes
+    /// early.
     pub(crate) fn is_near_full(&self) -> bool {
         self.used_bytes() + self.reserved.load(Ordering::Relaxed) > self.near_full_bytes()
     }
 
-    /// Returns the memory usage in bytes above which the head is [nearly full](Self::is_near_full).
+    /// Returns the memory usage in bytes above which the memory for recent rows is [nearly full](Self::is_near_full).
     pub(crate) fn near_full_bytes(&self) -> u64 {
         self.max / 4 * 3
     }
 
     /// Returns how many bytes flushes should release when memory is low. The target is five eighths of the limit, so that the next push
-    /// does not cause another shortage. If reservations cause the shortage, the result is at least 1.
+    /// does not cause another shortage. If the shortage comes from memory that pushes in progress have reserved, the result is at least 1.
     pub(crate) fn excess_bytes(&self) -> u64 {
         self.used_bytes().saturating_sub(self.max / 8 * 5).max(u64::from(self.is_near_full()))
     }
 }
 
-/// Tracks the memory of one tenant's symbol tables. Changes are also applied to the memory account of the whole head.
+/// Tracks the memory of one tenant's symbol tables. Changes are also applied to the total memory count of all tenants.
 #[derive(Debug)]
 pub(crate) struct SymbolAccount {
     bytes: AtomicU64,
@@ -105,7 +106,7 @@ impl Drop for Reservation {
     }
 }
 
-/// Returns the default memory limit of the head: a quarter of the memory available to this process, and at least 64 MiB.
+/// Returns the default memory limit for recent rows: a quarter of the memory available to this process, and at least 64 MiB.
 pub(crate) fn default_bytes_max() -> u64 {
     const UNKNOWN_BYTES: u64 = 4 << 30;
     (flamelake_runtime::memory::available_bytes().unwrap_or(UNKNOWN_BYTES) / 4).max(64 << 20)

@@ -1,4 +1,4 @@
-//! Packs the stacks and values of a profile into about a third of their size, so that the head holds more profiles.
+//! Packs the stacks and values of a profile into about a third of their size, so that more profiles fit into the ingester's memory.
 //!
 //! The bytes are varints. The first is the greatest common divisor of the values. Then each sample has the difference from the previous
 //! stack id, and its value divided by that divisor. This works well because the values of a CPU profile are small multiples of its period.

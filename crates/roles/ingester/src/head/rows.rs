@@ -21,7 +21,7 @@ const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 /// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chunk {
-    /// The profile rows. Their sample ranges are indexes into `spans` and `traces`.
+    /// The profile rows. Each row has a range of sample indexes, which point into `spans` and `traces`.
     pub(crate) profiles: Vec<ProfileRow>,
     /// The log segment of each profile.
     pub(crate) seqs: Vec<u64>,

@@ -1,4 +1,5 @@
-//! An immutable view of the rows above a query's watermarks, as one [`ProfileSource`].
+//! An immutable view of the in-memory rows that a query reads, as one [`ProfileSource`]. It leaves out the rows that the query already
+//! reads from blocks.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,14 +16,14 @@ use super::TenantHead;
 use super::generation::{Generation, PartitionHead, PartitionSymbols};
 use super::rows::{Chunk, SeriesHead};
 
-/// The rows of one tenant that a query reads. It shares its chunks with the head, and is scanned outside the tenant's lock.
+/// The rows of one tenant that a query reads. It shares its chunks with the ingester's live data, and is scanned outside the tenant's lock.
 pub(crate) struct HeadSnapshot {
     partitions: Vec<SnapshotPartition>,
 }
 
 struct SnapshotPartition {
     info: PartitionInfo,
-    /// Rows up to this segment are in blocks and are skipped. 0 = all rows of the generation are visible.
+    /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
     above: u64,
     series: Vec<SeriesHead>,
     entries: OnceLock<Arc<[SeriesEntry]>>,
@@ -30,8 +31,9 @@ struct SnapshotPartition {
 }
 
 impl TenantHead {
-    /// Takes a snapshot of the rows above the watermark `through(log)` of each log, from the partitions that overlap the time range `rows`.
-    /// Returns `None` if some of those rows are no longer in memory.
+    /// Takes a snapshot of the in-memory rows that a query does not read from blocks. For each log, these are the rows after segment
+    /// `through(log)`. Services without rows in the time range `rows` are left out. Returns `None` if some of the needed rows are no longer
+    /// in memory.
     pub(crate) fn snapshot(
         &self,
         catalog_version: u64,
@@ -166,7 +168,8 @@ fn entry(series: &SeriesHead) -> SeriesEntry {
 }
 
 impl SnapshotPartition {
-    /// Calls `run` for each maximal run of adjacent profiles that are in the time range and above the watermark.
+    /// Calls `run` for each maximal run of adjacent profiles that are in the time range and that the query does not already read from
+    /// blocks.
     fn runs(
         &self,
         series: &[u32],
@@ -235,7 +238,7 @@ fn batch<'a>(
     }
 }
 
-/// Builds a lookup from log name to watermark. It returns 0 for a log that is not listed.
+/// Builds a lookup from log name to watermark (the last log segment that is stored in blocks). It returns 0 for a log that is not listed.
 pub(crate) fn watermark_lookup<'a>(watermarks: impl IntoIterator<Item = (&'a str, u64)>) -> impl Fn(&str) -> u64 {
     let by_log: HashMap<String, u64> = watermarks.into_iter().map(|(log, through)| (log.to_owned(), through)).collect();
     move |log| by_log.get(log).copied().unwrap_or_default()

@@ -35,7 +35,7 @@ impl RemoteIngester {
         Ok(IngesterServiceClient::new(channel).max_decoding_message_size(bytes_max))
     }
 
-    /// Limits the size of the unpruned trees that the query may return, so that the answer fits into the maximum gRPC message size.
+    /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
         request.query.limit_whole_trees(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
