@@ -330,6 +330,14 @@ impl AnswerCache {
         Ok(sum)
     }
 
+    /// Marks the service sum that can answer this subquery as recently used, if it is cached. Building it again would read every day's
+    /// block, so it should outlast the cheaper results, even while a dashboard needs only the cached answers.
+    pub(crate) fn touch_sum(&self, cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) {
+        if let Some(builder) = self.plan_sum(subquery, query) {
+            cache.get::<ServiceSum>(make_key(subquery.sources, builder.query()));
+        }
+    }
+
     fn find_lock(&self, key: CacheKey) -> Arc<tokio::sync::Mutex<()>> {
         let mut building = self.building.lock();
         // Forget the locks that no query holds or waits for, so that the map stays small.

@@ -97,10 +97,14 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
 
 /// Returns the cached answer for the blocks of `subquery`, or else computes and caches it.
 async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<PartialAnswers, StatusError> {
+    let touch_sum = || read.shared.answers.touch_sum(&read.results, subquery, &read.query);
+    touch_sum();
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
         None => {
             let answer = Box::pin(read_subquery(read, subquery)).await?.finish().await?;
+            // Inserting the answer can evict any entry. The intermediate results should go before the sum does.
+            touch_sum();
             read.shared.answers.insert(&read.results, subquery, answer).await?
         }
     };

@@ -25,8 +25,17 @@ use crate::read_budget::ReadBudget;
 use crate::shared::GatewayState;
 use crate::{query, warm_up};
 
-/// The result cache gets this many eighths of `store-gateway.cache-bytes-max`. The cache of open blocks gets the rest.
-const RESULTS_EIGHTHS: u64 = 5;
+/// Up to this size, `store-gateway.cache-bytes-max` is used mostly for open blocks. See [`size_block_cache`].
+const SMALL_CACHE_BYTES: u64 = 144 << 20;
+
+/// Returns how much of `store-gateway.cache-bytes-max` is for open blocks. The result cache gets the rest.
+///
+/// Every query of a long range reads the index of each day's block, even if its samples are answered from the result cache. So open
+/// blocks get 5/9 of a small cache. Of the memory beyond that, they get 3/8, because cached results then save more work per byte.
+fn size_block_cache(cache_bytes: u64) -> u64 {
+    let small_part = cache_bytes.min(SMALL_CACHE_BYTES);
+    small_part / 9 * 5 + (cache_bytes - small_part) / 8 * 3
+}
 
 /// The dependencies of a [`StoreGateway`].
 #[derive(Clone, Debug)]
@@ -53,9 +62,10 @@ impl StoreGateway {
     /// Creates a store-gateway and registers its metrics.
     pub fn new(config: StoreGatewayConfig, deps: StoreGatewayDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
-        let result_bytes = config.cache_bytes_max.0 / 8 * RESULTS_EIGHTHS;
+        let block_bytes = size_block_cache(config.cache_bytes_max.0);
+        let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);
-        let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0 - result_bytes, metrics.clone());
+        let cache = BlockCache::new(deps.bucket, block_bytes, metrics.clone());
         let turns = FairTurns::new(config.blocks_concurrent_max);
         let cores = FairTurns::one_per_core();
         let logged_damage = Mutex::default();

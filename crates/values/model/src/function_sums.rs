@@ -4,6 +4,7 @@
 //! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use crate::StatusError;
 
@@ -63,8 +64,18 @@ impl FunctionSums {
         (0..self.len()).map(|at| self.row(at))
     }
 
-    fn row(&self, at: usize) -> (&str, [i64; 2]) {
-        (&self.text[at.checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[at]], self.sums[at])
+    fn row(&self, index: usize) -> (&str, [i64; 2]) {
+        (self.name(index), self.sums[index])
+    }
+
+    #[inline]
+    fn name(&self, index: usize) -> &str {
+        &self.text[self.name_start(index)..self.ends[index]]
+    }
+
+    #[inline]
+    fn name_start(&self, index: usize) -> usize {
+        index.checked_sub(1).map_or(0, |previous| self.ends[previous])
     }
 
     /// Adds another table. The order of the parts does not matter.
@@ -81,19 +92,44 @@ impl FunctionSums {
         let mut left = 0;
         let mut right = 0;
         while left < self.len() && right < part.len() {
-            let one = self.row(left);
-            let other = part.row(right);
-            let order = one.0.cmp(other.0);
-            match order {
-                Ordering::Less => all.push(one.0, one.1),
-                Ordering::Greater => all.push(other.0, other.1),
-                Ordering::Equal => all.push(one.0, add(one.1, other.1)),
+            let left_name = self.name(left);
+            let right_name = part.name(right);
+            match left_name.cmp(right_name) {
+                Ordering::Less => left = all.copy_rows_before(self, left, right_name),
+                Ordering::Greater => right = all.copy_rows_before(&part, right, left_name),
+                Ordering::Equal => {
+                    all.push(left_name, add(self.sums[left], part.sums[right]));
+                    left += 1;
+                    right += 1;
+                }
             }
-            left += usize::from(order.is_le());
-            right += usize::from(order.is_ge());
         }
-        self.iter().skip(left).chain(part.iter().skip(right)).for_each(|(name, sums)| all.push(name, sums));
+        all.copy_rows(self, left..self.len());
+        all.copy_rows(&part, right..part.len());
         *self = all;
+    }
+
+    /// Copies the row `first` of another table, and following rows whose names sort before `limit`. Returns the next row to copy.
+    ///
+    /// Each service has its own packages, so the tables of a fleet alternate in long stretches. The step doubles after each comparison,
+    /// which passes such a stretch with few comparisons. The rest of a stretch is left for the next call.
+    fn copy_rows_before(&mut self, other: &Self, first: usize, limit: &str) -> usize {
+        let mut last = first;
+        let mut step = 1;
+        while last + step < other.len() && other.name(last + step) < limit {
+            last += step;
+            step *= 2;
+        }
+        self.copy_rows(other, first..last + 1);
+        last + 1
+    }
+
+    fn copy_rows(&mut self, other: &Self, rows: Range<usize>) {
+        let old_start = other.name_start(rows.start);
+        let new_start = self.text.len();
+        self.text.push_str(&other.text[old_start..other.name_start(rows.end)]);
+        self.ends.extend(other.ends[rows.clone()].iter().map(|end| end - old_start + new_start));
+        self.sums.extend_from_slice(&other.sums[rows]);
     }
 }
 
