@@ -58,12 +58,14 @@ impl Owners {
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 
-    /// Whether `own` is one of the owners. If the ring has no store-gateway, this process runs alone and owns every block.
+    /// Whether the process with the id `own` is one of the store-gateways that own blocks. If the ring has no store-gateway, this process
+    /// runs alone and owns every block.
     fn include(&self, own: &MemberId) -> bool {
         self.0.is_empty() || self.0.contains_key(own)
     }
 
-    /// Whether `own` may own blocks that it did not own `before`. A store-gateway that joins only takes blocks away from the others.
+    /// Whether the store-gateway `own` may now be responsible for blocks that it did not have with the earlier owners, `before`. A newly
+    /// joined store-gateway gives `own` no blocks, because it only takes blocks away from the others.
     fn give_more_to(&self, own: &MemberId, before: Option<&Self>) -> bool {
         let has_left = |(id, tokens): (&MemberId, &Vec<u32>)| id != own && self.0.get(id) != Some(tokens);
         self.include(own) && before.is_none_or(|before| !before.include(own) || before.0.iter().any(has_left))

@@ -35,17 +35,18 @@ use crate::target::Roles;
 
 /// The roles of this process.
 pub(crate) struct BuiltRoles {
-    /// The combined routes and tasks of all roles.
+    /// The HTTP routes and background tasks of all roles together.
     pub(crate) contribution: Contribution,
     pub(crate) ingester: Option<Arc<Ingester>>,
-    /// The claim on the bucket, if this is a single server.
+    /// This server's claim to be the only server that writes to the bucket. `None` in a cluster.
     pub(crate) ownership: Option<Arc<Ownership>>,
     pub(crate) limits: Arc<TenantLimits>,
     pub(crate) tokens: Option<Arc<Tokens>>,
     pub(crate) directory: Arc<Directory>,
 }
 
-/// Builds the roles of this process. When it returns, older logs have been replayed and the roles can serve requests.
+/// Builds the roles of this process. When it returns, the write-ahead logs of earlier runs have been replayed, and the roles can serve
+/// requests.
 pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::Result<BuiltRoles> {
     let Process { settings, roles, clock, registry, .. } = process;
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
@@ -98,7 +99,7 @@ struct Deps<'a> {
 }
 
 impl Deps<'_> {
-    /// The maximum size of a message between members.
+    /// The maximum size of a message between the processes of a cluster.
     fn message_bytes_max(&self) -> usize {
         self.settings.peers.message_bytes_max.as_usize()
     }
@@ -111,7 +112,7 @@ struct LocalRoles {
 }
 
 impl LocalRoles {
-    /// The ingesters that queries go to. Without a ring, that is only the ingester of this process.
+    /// Returns the ingesters to which queries are sent. Outside a cluster, that is only the ingester of this process.
     fn query_targets(&self, cluster: &Cluster) -> Arc<dyn QueryTargets> {
         match &self.ingester {
             Some(ingester) if cluster.is_alone() => {
@@ -122,7 +123,8 @@ impl LocalRoles {
         }
     }
 
-    /// The ingesters that deletes flush. Without a ring, that is only the ingester of this process.
+    /// Returns the ingesters that a delete request asks to write their in-memory rows to blocks. Outside a cluster, that is only the
+    /// ingester of this process.
     fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn AdminTargets> {
         match &self.ingester {
             Some(ingester) if cluster.is_alone() => {
@@ -134,7 +136,7 @@ impl LocalRoles {
     }
 }
 
-/// The routes through which every member shows its view of the ring to other members and to operators.
+/// Builds the routes at which this process reports its view of the ring (the list of cluster members) to other processes and to operators.
 fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.handle();
     Contribution {

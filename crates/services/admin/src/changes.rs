@@ -11,8 +11,8 @@ use crate::records::Change;
 
 const FORMAT: u32 = 1;
 const FOLDER: &str = "admin/changes/";
-/// This object holds a recent version number of the directory. It is stored outside `admin/`, so that a starting process notices if that
-/// whole folder was lost.
+/// The key of the version marker, an object that holds a recent version number of the directory of tenants and tokens. It is stored outside
+/// `admin/`, so that a starting process notices if that whole folder was lost.
 const VERSION_MARKER: &str = "tenants/@directory";
 pub(crate) const REQUESTS_AT_ONCE: usize = 64;
 
@@ -24,12 +24,12 @@ fn key(version: u64) -> String {
     format!("{FOLDER}{version:020}.json")
 }
 
-/// Returns the version of the change that is stored under a key.
+/// Returns the version number in the object key of a stored change to the tenants and tokens.
 pub(crate) fn version_of(key: &str) -> Option<u64> {
     key.strip_prefix(FOLDER)?.strip_suffix(".json")?.parse().ok()
 }
 
-/// The result of reading the directory changes after a known version.
+/// The result of reading the changes to the tenants and tokens that are newer than a known version.
 #[derive(Debug, Default)]
 pub(crate) struct NewChanges {
     /// The readable changes in ascending order. If they include full snapshots, the list starts at the newest snapshot.
@@ -52,7 +52,8 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
     }
 }
 
-/// Reads the changes after the `known` version, or all that are needed if it is `None`. If nothing has changed, this takes one request.
+/// Reads the changes to the tenants and tokens after the `known` version. If `known` is `None`, reads all changes that are needed to build
+/// the current state. If nothing has changed, this takes one request.
 pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<NewChanges, StatusError> {
     let marked = match known {
         Some(version) => version,

@@ -12,23 +12,24 @@ use crate::directory::Directory;
 use crate::records::{Change, Records, TenantRecord};
 use crate::settings::TenantSettings;
 
-/// The author of the changes that a restore makes.
+/// The author that the audit trail shows when a restore changes tenants or tokens.
 pub(crate) const RESTORE_AUTHOR: &str = "flamelake admin restore";
 
-/// All tenants and tokens at one version.
+/// A copy of all tenants and tokens, as they were at one version of their stored list (the directory).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DirectoryCopy {
-    /// 0 if the directory has never been changed.
+    /// The number of the last change to the tenants and tokens that this copy includes. 0 if they have never been changed.
     version: u64,
-    /// The id of the change that produced this version.
+    /// The random id of the last change that this copy includes.
     id: String,
-    /// The version of the oldest change that is needed to rebuild this directory.
+    /// The version of the oldest stored change that is needed to rebuild this copy of the tenants and tokens.
     first_version: u64,
     pub(crate) records: Records,
 }
 
 impl DirectoryCopy {
-    /// Reads the directory from a bucket. Fails with `DataLoss` if a required change is missing or damaged.
+    /// Reads the tenants and tokens from a bucket. Fails with `DataLoss` if a stored change that is needed to rebuild them is missing or
+    /// damaged.
     #[boxed]
     pub async fn read(bucket: &Bucket) -> Result<Self, StatusError> {
         let NewChanges { changes, damage, .. } = changes::read_after(bucket, None).await?;
@@ -49,7 +50,7 @@ impl DirectoryCopy {
         TenantSettings(self.records.tenants.get(tenant.as_str()).cloned().unwrap_or_default())
     }
 
-    /// Whether the tenant that had these `settings` has been erased since.
+    /// Whether the tenant's data was erased after `settings`, an earlier copy of its record, was taken.
     pub fn was_erased_since(&self, tenant: &TenantId, settings: &TenantSettings) -> bool {
         let now = self.settings_of(tenant);
         now.is_erased() || now.life() != settings.life()
@@ -61,7 +62,7 @@ impl DirectoryCopy {
         valid.any(|token| token.tenants.iter().any(|name| name == tenant.as_str()))
     }
 
-    /// Whether the tenant has a record.
+    /// Whether this copy has a record with settings for the tenant.
     pub fn has_tenant(&self, tenant: &TenantId) -> bool {
         self.records.tenants.contains_key(tenant.as_str())
     }
@@ -71,30 +72,34 @@ impl DirectoryCopy {
         (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
     }
 
-    /// Whether `key` belongs to a change that is newer than this copy.
+    /// Whether `key` is the object key of a change to the tenants and tokens that is newer than this copy.
     pub fn is_later_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version > self.version)
     }
 
-    /// Whether `key` belongs to a change that is needed to rebuild this copy, or to a newer change.
+    /// Whether `key` is the object key of a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a
+    /// newer change.
     pub fn needs_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version >= self.first_version)
     }
 
-    /// Whether `later`, which was read from `bucket`, is this directory or a later version of it.
+    /// Whether `later` is the same copy of the tenants and tokens, or was derived from this one by further changes. `later` must have been
+    /// read from `bucket`.
     #[boxed]
     pub async fn is_ancestor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
         if self.version == 0 || later.version < self.version {
             return Ok(self.version == 0);
         }
         match changes::read(bucket, self.version).await {
-            // The later directory is readable without this change, so it was repaired. A repair continues from the servers' own copy.
+            // The change is lost, and yet `later` could be read, so a repair must have happened. A repair starts from the tenants and
+            // tokens in the servers' memory, so `later` still derives from this copy.
             Err(error) if error.code == ErrorCode::DataLoss => Ok(true),
             read => Ok(read?.id == self.id),
         }
     }
 
-    /// Writes this version to the marker outside `admin/`, as a server does after a change.
+    /// Writes this copy's version number to the version marker, as a server does after a change. The marker is an object outside `admin/`
+    /// that reveals the loss of that folder.
     #[boxed]
     pub async fn write_version(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
@@ -103,7 +108,7 @@ impl DirectoryCopy {
     /// Replaces a tenant's record with a newer one.
     pub fn set_tenant(&mut self, tenant: &TenantId, settings: &TenantSettings) {
         if self.settings_of(tenant).life() != settings.life() {
-            // These tokens belong to the earlier customer of that name.
+            // The name now belongs to a different customer, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
         if settings.0 != self.settings_of(tenant).0 {
@@ -111,7 +116,8 @@ impl DirectoryCopy {
         }
     }
 
-    /// Records that this life of the tenant has been erased, unless that is already recorded.
+    /// Records that the tenant with this name and life number has been erased, unless that is already recorded. The life number counts the
+    /// earlier tenants with the same name.
     pub fn set_erased(&mut self, tenant: &TenantId, life: u64) {
         let known = self.settings_of(tenant);
         if known.life() < life || (known.life() == life && !known.is_erased()) {
@@ -131,7 +137,7 @@ impl DirectoryCopy {
         Self { records, ..Self::default() }
     }
 
-    /// Replaces the records of the directory in `bucket` with these. No server may be using the bucket.
+    /// Replaces the tenants and tokens in `bucket` with those of this copy. No server may be using the bucket.
     #[boxed]
     pub async fn store(&self, bucket: &Bucket, clock: &SharedClock, action: &str) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;

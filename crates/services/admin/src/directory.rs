@@ -24,11 +24,12 @@ use crate::visits::AccessTracker;
 
 /// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
-/// A full snapshot is stored after this many changes, or after one change per [`RECORDS_PER_CHANGE`] records if that is more.
+/// A full snapshot of the tenants and tokens is stored after this many changes. If the number of records divided by [`RECORDS_PER_CHANGE`]
+/// is higher, that number of changes applies instead.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
-/// If a change follows another within this time, the background task writes the version marker later. Some object stores allow only one
-/// overwrite of a key per second.
+/// If a change follows another within this time, a background task updates the version marker (the object with the newest version number)
+/// later. Some object stores allow only one overwrite of a key per second.
 const MARKER_PAUSE_MS: i64 = 2000;
 /// The wildcard for all tenants in a token. Earlier releases also accepted it as a tenant name.
 pub(crate) const ALL_TENANTS: &str = "*";
@@ -43,15 +44,15 @@ pub struct Directory {
     requires_creation: bool,
     pub(crate) state: RwLock<State>,
     pub(crate) visits: Mutex<AccessTracker>,
-    /// Held while this process writes, so that its own requests do not race.
+    /// Held while this process stores a change, so that its own requests do not compete for the same version number.
     writing: tokio::sync::Mutex<()>,
-    /// Whether this process has stored a change since it last wrote the version marker.
+    /// Whether this process has stored a change since it last updated the version marker (the object with the newest version number).
     is_marker_due: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    /// The number of the last applied change. `None` until the directory has been read completely.
+    /// The number of the last applied change. `None` until the tenants and tokens have been read completely.
     pub(crate) version: Option<u64>,
     pub(crate) records: Records,
     /// Maps the hash of each token to its key in `records`.
@@ -59,13 +60,13 @@ pub(crate) struct State {
     since_snapshot: usize,
     pub(crate) changed_at_ms: i64,
     damage: Option<String>,
-    /// Whether the last attempt to read the directory failed, so that the records may be outdated.
+    /// Whether the last attempt to read the tenants and tokens from the bucket failed, so that the records may be outdated.
     pub(crate) is_unconfirmed: bool,
 }
 
 impl State {
-    /// Fails if the directory is damaged or has not been read yet. A missed change could be a revocation or a longer retention, so the
-    /// records must not be used then.
+    /// Fails if the stored tenants and tokens are damaged or have not been read yet. The records must not be used then, because a missed
+    /// change could have revoked a token or extended a retention.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         let why = self
             .damage
@@ -85,7 +86,8 @@ impl State {
         Some((key, token))
     }
 
-    /// Whether a tenant header contains the secret of a stored token. Names of known tenants are ignored.
+    /// Whether the value of a tenant header contains the secret of a stored token, which a client may have put there by mistake. Names of
+    /// known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
         let mut words = list_possible_secrets(header.as_bytes());
@@ -104,14 +106,15 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
 }
 
 impl Directory {
-    /// Creates an empty copy, which refuses all tenants until it has been read. With `requires_creation`, it also refuses every tenant that
-    /// an operator has not created.
+    /// Creates an empty list of tenants and tokens. It refuses all tenants until it has been loaded from the bucket. With
+    /// `requires_creation`, it also refuses every tenant that an operator has not created.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
         let (state, visits, writing, is_marker_due) = Default::default();
         Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_marker_due })
     }
 
-    /// Creates a directory for offline commands, which read or change records but do not enforce limits.
+    /// Creates the list of tenants and tokens for a command that runs without a server. Such a command reads or changes records, but does
+    /// not enforce limits.
     pub(crate) fn without_server(bucket: &Bucket, clock: &SharedClock) -> Result<Arc<Self>, StatusError> {
         let limits =
             TenantLimits::open(Limits::default(), None).map_err(|error| StatusError::internal(error.to_string()))?;
@@ -139,8 +142,8 @@ impl Directory {
         self.state.read().records.tenants.get(tenant.as_str()).cloned()
     }
 
-    /// Returns the tenant's current life, which distinguishes it from earlier tenants of the same name. For a removed tenant, this is its
-    /// last life.
+    /// Returns the tenant's name with its life number, which distinguishes it from earlier tenants of the same name. For a removed tenant,
+    /// this is the last number that it had.
     pub(crate) fn life_of(&self, tenant: &TenantId) -> TenantLife {
         let number = self.state.read().records.tenants.get(tenant.as_str()).map_or(0, |record| record.life);
         TenantLife { tenant: tenant.clone(), number }
@@ -196,10 +199,12 @@ impl Directory {
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
-        // Go in reverse order of names, so that the receipts of earlier lives (`acme@0`) are applied before the current record (`acme`).
+        // Go in reverse order of names. The records of erased earlier tenants (such as `acme@0`) are then applied before the current record
+        // (`acme`).
         for (name, mut record) in records.tenants.into_iter().rev() {
             if let Ok(tenant) = TenantId::parse(&name) {
-                // Release 0.2.0 drops the field `life` when it rewrites a record, so recover it from the receipts.
+                // Release 0.2.0 drops the field `life` (the number of earlier tenants with this name) when it rewrites a record. Recover
+                // the number from the records of those erased tenants.
                 record.life = record.life.max(state.records.find_unused_life(&name));
                 self.limits.lives().set(&tenant, record.life + u64::from(record.state == TenantState::Removed));
                 self.limits.set_stored(&name, &record.limits);
@@ -207,7 +212,7 @@ impl Directory {
             state.records.tenants.insert(name, record);
         }
         for (key, record) in records.tokens {
-            // Check the key first, because the same change may have assigned the hash to another key.
+            // Remove the old hash only if it still points to this token's key. The same change may have assigned the hash to another token.
             if let Some(before) = state.records.tokens.remove(&key).flatten()
                 && state.keys_by_hash.get(&before.sha256).is_some_and(|known| **known == *key)
             {
@@ -230,8 +235,8 @@ impl Directory {
         }
     }
 
-    /// Calls `decide` on the newest state, and stores the records that it returns. Retries if another process writes first, and writes
-    /// nothing if the records are unchanged.
+    /// Changes the tenants and tokens: calls `decide` on their newest state, and stores the records that it returns. Retries if another
+    /// process writes first, and writes nothing if the records are unchanged.
     pub(crate) async fn change(
         &self,
         by: &str,
@@ -271,7 +276,8 @@ impl Directory {
         Ok(is_stored)
     }
 
-    /// Writes the current version to the marker outside `admin/`, if this process has stored a change since the last write.
+    /// Writes the current version number to the version marker, if this process has stored a change since the last write. The marker is an
+    /// object outside `admin/` that reveals the loss of that folder.
     pub(crate) async fn write_version_marker(&self) -> Result<(), StatusError> {
         if !self.is_marker_due.swap(false, Ordering::AcqRel) {
             return Ok(());
@@ -280,8 +286,8 @@ impl Directory {
         written.inspect_err(|_| self.is_marker_due.store(true, Ordering::Release))
     }
 
-    /// Repairs a damaged directory by storing a snapshot of the cached and the readable records. Returns the damage, or `None` if nothing
-    /// was damaged.
+    /// Repairs the stored tenants and tokens. It writes a full snapshot from the records in memory and those that are still readable.
+    /// Returns a description of the damage, or `None` if nothing was damaged.
     pub(crate) async fn repair(&self, by: &str) -> Result<Option<String>, StatusError> {
         let _writing = self.writing.lock().await;
         let NewChanges { damage: Some(damage), last_version, .. } = changes::read_after(&self.bucket, None).await?
@@ -317,7 +323,7 @@ fn draft(
     if records.tenants.is_empty() && records.tokens.is_empty() {
         return Ok(None);
     }
-    // When a tenant name is reused, keep the old record under another key as the receipt of its removal.
+    // When the name of an erased tenant is reused, keep the old record under another key, as proof that this tenant was erased.
     let receipts = Vec::from_iter(records.tenants.iter().filter_map(|(name, record)| {
         let ended = tenants.get(name).filter(|before| before.life < record.life)?;
         Some((Records::receipt_key(name, ended.life), TenantRecord { state: TenantState::Removed, ..ended.clone() }))
@@ -376,8 +382,8 @@ impl Gate for Directory {
         let visit = match token.map(|token| &token.tenants[..]) {
             // A client whose token is for one tenant may omit the tenant header.
             Some([only]) if visit.tenant.is_empty() => RequestRecord { tenant: only, ..visit },
-            // The guard detects only operators' tokens that were sent as the tenant. Hide customers' tokens here too, and replace the
-            // reason, which may quote the tenant.
+            // A client may have put its token in the tenant header by mistake. The authentication layer detects that only for operators'
+            // tokens, so hide customers' tokens here. Also replace the reason for the refusal, which may quote the header.
             _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
                 RequestRecord { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
             }

@@ -33,7 +33,7 @@ type Service = State<Arc<Admin>>;
 type Answer<T> = Result<Json<T>, HttpError>;
 
 impl Admin {
-    /// The routes for operators. `ring` returns the ring's report of its members.
+    /// Returns the admin API's routes for operators. The callback `ring` returns the current list of cluster members.
     pub fn operator_routes(self: &Arc<Self>, ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(ring()).await);
         let refused = async |State(admin): Service| Json(SenderList { senders: admin.list_refused_senders().await });

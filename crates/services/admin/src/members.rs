@@ -21,16 +21,17 @@ use crate::visits::AccessTracker;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MemberRequest {
-    /// Makes the member update its directory to at least this version. Fails if it cannot.
+    /// Makes the receiving process update its copy of the tenants and tokens to at least this version. Fails if it cannot.
     CatchUp(Option<u64>),
-    /// Requests the member's whole directory, if it is newer than this version.
+    /// Requests all tenants and tokens from the receiving process, if its copy is newer than this version.
     Snapshot(Option<u64>),
     /// Requests the member's usage counters for one tenant, or for all tenants.
     Meters(Option<String>),
     TokenUses,
     RefusedSenders,
     Health,
-    /// Makes the member release the head and the cached catalog of an erased tenant. Fails if it still has unflushed rows of the tenant.
+    /// Makes the receiving process drop an erased tenant's in-memory data and cached catalog. Fails if it still has rows of the tenant that
+    /// are not in blocks.
     Forget(String),
 }
 
@@ -77,7 +78,7 @@ impl Admin {
         self.deps.members.ask(Topic::Admin, &request).await.into_iter().try_for_each(|(_, answer)| answer)
     }
 
-    /// Reads the directory from the bucket, or else from other members.
+    /// Reloads the tenants and tokens from the bucket. If that fails, requests them from other cluster members.
     pub(crate) async fn refresh(&self) -> Result<(), StatusError> {
         let read = self.deps.directory.refresh().await;
         if read.is_err() {
@@ -113,7 +114,8 @@ impl Admin {
         }
     }
 
-    /// Changes the directory, and notifies all members. A member that misses the notification finds the change at its next poll.
+    /// Changes the tenants and tokens, and notifies all cluster members. A member that misses the notification finds the change when it
+    /// next polls the bucket.
     pub(crate) async fn change(
         &self,
         by: &str,
@@ -154,11 +156,11 @@ impl Admin {
     }
 
     /// Drops an erased tenant's in-memory rows and cached catalog, which could otherwise be written to the bucket while its objects are
-    /// deleted. Other caches need no clearing, because they are tied to the tenant's life.
+    /// deleted. Other caches need no clearing, because they distinguish the erased tenant from a later one with the same name.
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!(
-                "cannot erase the tenant {tenant} yet: this cluster member has unflushed rows of it, or has not seen its removal"
+                "cannot erase the tenant {tenant} yet: this cluster member still has rows of that tenant in memory, or has not seen its removal"
             )));
         }
         self.deps.catalog.forget(tenant);

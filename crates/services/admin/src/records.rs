@@ -17,10 +17,10 @@ pub(crate) struct TenantRecord {
     pub(crate) title: String,
     /// The limits that were set through the admin API, as text, by their short names.
     pub(crate) limits: BTreeMap<String, String>,
-    /// The progress of the tenant's removal. After the erasure, it serves as the receipt.
+    /// The progress of the tenant's removal. After the tenant's data has been erased, this field remains as proof of the erasure.
     pub(crate) removal: Option<Removal>,
-    /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key is a name and a life number, such as
-    /// `acme@1`.
+    /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key such as `acme@1` is a tenant's name and the
+    /// number of earlier tenants with that name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) origins: BTreeMap<String, RestoreOrigin>,
 }
@@ -30,13 +30,14 @@ pub(crate) struct TenantRecord {
 pub struct RestoreOrigin {
     /// Whether the restore has finished and verified that all these profiles are present.
     pub is_complete: bool,
-    /// The deletes that the tenant had before the restore. They do not apply to the restored profiles.
+    /// The ids of the delete requests that the tenant had before the restore. They do not apply to the restored profiles.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub earlier_deletes: BTreeSet<Ulid>,
 }
 
 impl TenantRecord {
-    /// Resets the record of a removed tenant for a new tenant with the same name. The old receipt is preserved when the change is stored.
+    /// Resets the record of an erased tenant, so that a new tenant can use the same name. When the change is stored, the old record is kept
+    /// under another key as proof of the erasure.
     pub(crate) fn begin_next_life(&mut self) {
         *self = Self { life: self.life + 1, ..Self::default() };
     }
@@ -65,12 +66,12 @@ pub(crate) struct TokenRecord {
     /// Whether the token is known to have been created by an operator. Releases up to 0.3.0 do not write this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_of_operator: bool,
-    /// How often customers changed the token's expiry on the most recent day with such a change.
+    /// How many times customers changed the token's expiry, on the most recent day with such a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) renewals: Option<Renewals>,
 }
 
-/// The changes of a token's expiry on one day.
+/// Counts how many times a token's expiry was changed on one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Renewals {
     /// The number of days since the Unix epoch, in UTC.
@@ -87,19 +88,21 @@ impl TokenRecord {
 /// A set of tenant and token records. In a change, each record replaces the one with the same key, and `None` removes a token.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Records {
-    /// The tenants by name, and the receipts of removed tenants whose names were reused.
+    /// The tenants by name. It also holds the final records of erased tenants whose names were reused, under keys such as `acme@0`.
     pub(crate) tenants: BTreeMap<String, TenantRecord>,
     /// The tokens, by the keys that [`token_keys`](crate::token_keys) describes.
     pub(crate) tokens: BTreeMap<String, Option<TokenRecord>>,
 }
 
 impl Records {
-    /// Returns the key under which the receipt of a removed tenant is stored when its name is reused. It is not a valid tenant name.
+    /// Returns the key, such as `acme@0`, under which an erased tenant's final record is kept when its name is reused. The key is not a
+    /// valid tenant name.
     pub(crate) fn receipt_key(tenant: &str, life: u64) -> String {
         format!("{tenant}@{life}")
     }
 
-    /// Returns the life number that follows all receipts of this tenant name, or 0 if it has no receipts.
+    /// Returns the life number for the next tenant with this name. For example, it is 2 if the records `acme@0` and `acme@1` of erased
+    /// tenants exist. Without such records, it is 0.
     pub(crate) fn find_unused_life(&self, tenant: &str) -> u64 {
         // `A` follows `@` in ASCII, so the range contains exactly the keys that start with `{tenant}@`.
         let receipts = self.tenants.range(format!("{tenant}@")..format!("{tenant}A"));
@@ -107,7 +110,7 @@ impl Records {
     }
 }
 
-/// One version of the directory. A snapshot has all records, and any other change only those that differ.
+/// One numbered change to the tenants and tokens. A snapshot has all records, and any other change has only the records that it modifies.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Change {
     pub(crate) format: u32,

@@ -1,5 +1,5 @@
-//! Erases a removed tenant after its grace period (docs/design/admin.md#removing-a-tenant). The directory records each step, and every step
-//! can be repeated, so any compactor can go on after a crash.
+//! Erases a removed tenant after its grace period (docs/design/admin.md#removing-a-tenant). Each step is recorded in the tenant's record
+//! and can be repeated, so any compactor can continue after a crash.
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::ObjectEntry;
@@ -24,7 +24,7 @@ const INDEXES: [&str; 4] = ["findings", "recording-rules", "shared-merges", "res
 fn despite_damage(tenant: &TenantId, counted: Result<(), StatusError>) -> Result<(), StatusError> {
     match counted {
         Err(error) if error.code == ErrorCode::DataLoss => {
-            warn!(%tenant, error = error.message, "the last usage of a removed tenant cannot be counted, so it stays an estimate");
+            warn!(%tenant, error = error.message, "cannot count the final usage of a removed tenant because its data is damaged, so its reported usage stays an estimate");
             Ok(())
         }
         counted => counted,
@@ -43,8 +43,8 @@ impl Admin {
         due.flat_map(|(name, _)| TenantId::parse(name)).filter(|tenant| self.owns(tenant)).collect()
     }
 
-    /// Advances the erasure of a tenant. It takes at least two calls if the tenant has objects, because the receipt is written only when a
-    /// listing finds nothing left.
+    /// Performs the next steps of erasing a tenant. If the tenant has objects, at least two calls are needed, because the erasure is
+    /// recorded as complete only when a listing finds nothing left.
     pub(crate) async fn erase_tenant(&self, tenant: &TenantId) -> Result<(), StatusError> {
         let begin = |record: &mut TenantRecord| {
             record.state = if self.is_due(record) { TenantState::Erasing } else { record.state };
@@ -98,11 +98,11 @@ impl Admin {
     /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
-        // `Forget` fails unless the tenant is still erased. It is sent after the listing, so no listed key can belong to a new tenant with
-        // the same name.
+        // The name could have been given to a new tenant meanwhile. The request `Forget` fails in that case. It is sent after the listing,
+        // so if it succeeds, all listed keys belong to the erased tenant.
         self.deps.directory.refresh().await?;
         self.require_of_members(MemberRequest::Forget(tenant.to_string())).await?;
-        // Delete the blocks first. Blocks without a catalog would look like a lost catalog, and a repair would make them live again.
+        // Delete the blocks first. If the catalog went first, it would look lost, and a repair would rebuild it from the remaining blocks.
         let (blocks, others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| key.split('/').nth(2) == Some("blocks"));
         self.bucket.delete_all(&blocks).await.map_err(to_status)?;
@@ -123,7 +123,8 @@ impl Admin {
                 token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())
             };
             let mut token = token.as_ref().filter(names_it)?.clone();
-            // Also remove a tenant named `*`, which would be read as the wildcard if it were the only entry left.
+            // Earlier releases allowed a tenant named `*`. Remove it from the token too, because as the only entry left it would mean all
+            // tenants.
             token.tenants.retain(|own| own != tenant.as_str() && own != ALL_TENANTS);
             Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
         };

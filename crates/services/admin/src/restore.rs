@@ -1,4 +1,4 @@
-//! Lets a restore read and change the directory of its target storage, even while servers use it
+//! Lets a restore read and change the tenants and tokens in the storage that it restores into, even while servers use that storage
 //! (docs/design/backup.md#into-a-running-installation).
 
 use std::collections::BTreeSet;
@@ -21,23 +21,25 @@ use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
 use crate::usage::RestoreCredit;
 
-/// The time that a server may take to read the directory.
+/// The time that a server is assumed to need at most to read the tenants and tokens from the bucket.
 const READING_TIME: Duration = Duration::from_secs(2);
 
-/// The directory of the storage into which profiles are being restored.
+/// The tenants and tokens of the storage into which profiles are being restored.
 #[derive(Debug)]
 pub struct TargetDirectory {
     directory: Arc<Directory>,
-    /// The time of the last change that servers must have read before restored blocks appear, in Unix milliseconds.
+    /// When the tenants and tokens were last changed, in Unix milliseconds. Servers must have read that change before restored blocks
+    /// appear.
     changed_at_ms: AtomicI64,
 }
 
-/// A request to let a tenant receive the profiles of a snapshot.
+/// A request to prepare a tenant for receiving the profiles of a backup snapshot.
 #[derive(Debug)]
 pub struct RestoreAdmission<'a> {
     /// The tenant that receives the profiles.
     pub target: &'a TenantId,
-    /// The target's settings when the restore was planned. The request fails if its life or state has changed.
+    /// The target tenant's settings when the restore was planned. The request fails if the tenant's state has changed since, or if its name
+    /// now belongs to a new tenant.
     pub seen: &'a TenantSettings,
     /// The tenant that the snapshot was taken from.
     pub source: &'a TenantLife,
@@ -47,19 +49,19 @@ pub struct RestoreAdmission<'a> {
     pub inherits_settings: bool,
     /// Whether the target starts as suspended, if this request creates it.
     pub is_suspended: bool,
-    /// The deletes of the target that do not apply to the restored profiles.
+    /// The ids of the target tenant's delete requests that do not apply to the restored profiles.
     pub earlier_deletes: BTreeSet<Ulid>,
     /// The text for the audit trail.
     pub action: String,
 }
 
 impl TargetDirectory {
-    /// Reads the directory in `bucket`. Fails if it is damaged.
+    /// Reads the tenants and tokens in `bucket`. Fails if they are damaged.
     #[boxed]
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {
         let directory = Directory::without_server(bucket, clock)?;
         directory.refresh().await?;
-        // An interrupted run may have made the last change.
+        // An interrupted restore may have just made the last change, so servers must get time to read that change too.
         let changed_at_ms = AtomicI64::new(directory.state.read().changed_at_ms);
         Ok(Self { directory, changed_at_ms })
     }
@@ -71,7 +73,8 @@ impl TargetDirectory {
         Ok(TenantSettings(self.directory.find_tenant(tenant).unwrap_or_default()))
     }
 
-    /// Creates the target if necessary, and records where its profiles come from. Returns its new settings.
+    /// Creates the tenant that receives the restored profiles, if necessary, and records which tenant they come from. Returns the receiving
+    /// tenant's new settings.
     #[boxed]
     pub async fn admit(&self, admission: &RestoreAdmission<'_>) -> Result<TenantSettings, StatusError> {
         let target = admission.target;
@@ -91,7 +94,7 @@ impl TargetDirectory {
         Ok(TenantSettings(record))
     }
 
-    /// Records that the target was found to have all profiles of `source`.
+    /// Records that a restore is complete: the tenant `target` was verified to have all profiles of the tenant `source`.
     #[boxed]
     pub async fn complete(&self, target: &TenantLife, source: &TenantLife) -> Result<(), StatusError> {
         let decide = |state: &State| {
@@ -105,7 +108,8 @@ impl TargetDirectory {
         self.directory.write_version_marker().await
     }
 
-    /// Waits until all servers have had time to read the tenant's new record. A server that cannot read the directory does not delete data.
+    /// Waits until all servers have had time to read the restored tenant's new settings, such as its retention. A server that cannot read
+    /// them does no harm, because it then deletes no data.
     pub async fn wait_for_servers(&self) {
         let age_ms = self.directory.now_ms() - self.changed_at_ms.load(Ordering::Relaxed);
         let age = Duration::from_millis(age_ms.max(0) as u64);
@@ -119,7 +123,7 @@ impl TargetDirectory {
 }
 
 impl RestoreAdmission<'_> {
-    /// Returns the target's new record, given its current one.
+    /// Returns the new record of the tenant that receives the restored profiles. `known` is its current record, if it has one.
     fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
         let mut record = known.cloned().unwrap_or_default();
         if (record.life, record.state) != (self.seen.0.life, self.seen.0.state) {

@@ -1,4 +1,4 @@
-//! The rules by which a restore returns to an earlier directory (docs/design/backup.md#the-directory).
+//! The rules by which a restore returns the tenants and tokens to an earlier state (docs/design/backup.md#the-directory).
 //!
 //! A restore must not give back access that an operator has withdrawn since the snapshot. So later revocations, suspensions and removals
 //! stay in force, and the restore prints a note for each.
@@ -12,23 +12,24 @@ use crate::copy::DirectoryCopy;
 use crate::records::{Records, TenantRecord, TokenRecord};
 use crate::token_keys::to_label;
 
-/// A request for the directory of an earlier snapshot.
+/// A request to roll the tenants and tokens back to their state in an earlier backup snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct DirectoryRewind<'a> {
-    /// The directory of the chosen snapshot.
+    /// The tenants and tokens in the snapshot that is being restored.
     pub then: &'a DirectoryCopy,
-    /// The newest directory that the backup has.
+    /// The newest tenants and tokens that the backup has.
     pub now: &'a DirectoryCopy,
-    /// The tenants of the chosen snapshot. Tenants that were created implicitly by a push have no record in the directory.
+    /// The tenants of the snapshot that is being restored. They are listed separately, because a tenant that a push created implicitly has
+    /// no stored record.
     pub tenants: &'a BTreeSet<TenantId>,
-    /// The tenants whose later suspension or removal is not applied.
+    /// The tenants whose suspension or removal after the snapshot the operator wants to undo.
     pub undone_tenants: &'a BTreeSet<TenantId>,
-    /// The tokens whose later revocation is not applied. A customer's token is written as `NAME@TENANTS`.
+    /// The tokens whose revocation after the snapshot the operator wants to undo. A customer's token is written as `NAME@TENANTS`.
     pub undone_tokens: &'a BTreeSet<String>,
 }
 
 impl DirectoryRewind<'_> {
-    /// Returns the directory to restore, and notes for the operator about changes since the snapshot.
+    /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
     pub fn apply(self) -> Result<(DirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
@@ -37,8 +38,8 @@ impl DirectoryRewind<'_> {
             let record = if name == tenant.as_str() {
                 self.rewind_tenant(&tenant, now, &mut notes)
             } else {
-                // This record is the receipt of an earlier life. Leave it out if that removal is undone, because it would give the tenant
-                // the number of the next life.
+                // This is the final record of an erased tenant whose name was reused. Leave it out if the restore undoes that erasure.
+                // Otherwise the restored tenant would be numbered as its own successor.
                 let is_undone = self.is_undone(&tenant) && number >= self.then.settings_of(&tenant).life();
                 (!is_undone).then(|| now.clone())
             };
@@ -149,7 +150,7 @@ impl DirectoryRewind<'_> {
             return Ok(());
         }
         Err(StatusError::invalid_argument(format!(
-            "--undo: a tenant of the token {label:?} was removed: add --undo tenant:NAME for that tenant"
+            "--undo: cannot restore the token {label:?}, because one of its tenants was removed: add --undo tenant:NAME for that tenant"
         )))
     }
 }

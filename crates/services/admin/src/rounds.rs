@@ -1,4 +1,5 @@
-//! The background tasks of the admin API: poll the directory, save usage counters, count each day's usage, and erase removed tenants.
+//! The background tasks of the admin API: poll the bucket for changed tenants and tokens, save usage counters, count each day's usage, and
+//! erase removed tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::service::Admin;
 use crate::usage::Meters;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The initial polling interval while the directory cannot be read.
+/// The initial pause between attempts while the tenants and tokens cannot be read from the bucket.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for requests to the bucket during startup and shutdown.
 const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,7 +28,7 @@ const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const TENANTS_AT_ONCE: usize = 4;
 
 impl Admin {
-    /// Reads the directory for the first time. If that times out, [`run`](Self::run) keeps trying.
+    /// Reads the tenants and tokens from the bucket for the first time. If that times out, [`run`](Self::run) keeps trying.
     #[boxed]
     pub async fn start(&self) {
         if self.with_timeout(self.deps.directory.refresh()).await.is_err() || self.deps.directory.version() == Some(0) {
@@ -72,7 +73,7 @@ impl Admin {
     async fn with_timeout(&self, work: impl Future<Output = Result<(), StatusError>>) -> Result<(), StatusError> {
         tokio::select! {
             done = work => done,
-            () = self.sleep(BUCKET_TIMEOUT) => Err(StatusError::unavailable("the bucket did not answer in time")),
+            () = self.sleep(BUCKET_TIMEOUT) => Err(StatusError::unavailable("the bucket did not answer in time: check the connection to the object store")),
         }
     }
 
@@ -86,7 +87,7 @@ impl Admin {
             .is_ok()
     }
 
-    /// Updates the gauge for a readable directory. Returns whether the directory is intact and its last read succeeded.
+    /// Returns whether the stored tenants and tokens are intact and their last read succeeded. Also updates the gauge that reports this.
     fn note_readable(&self) -> bool {
         let state = self.deps.directory.state.read();
         self.metrics.readable.set(state.check().is_ok().into());
@@ -98,7 +99,7 @@ impl Admin {
         loop {
             pause = if self.note_readable() { POLL_INTERVAL } else { pause };
             self.sleep(pause).await;
-            // Even a single server polls, because a restore changes the directory from outside.
+            // Even a single server polls, because a restore command can change the tenants and tokens from another process.
             self.record_outcome("directory", self.refresh().await);
             pause = (pause * 2).min(POLL_INTERVAL);
         }
@@ -151,8 +152,8 @@ impl Admin {
         let mut counted = BTreeSet::new();
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
-            // Judge the age of saved counters by the previous day, so that after a long outage the other compactors have a day to count
-            // them too.
+            // When a new day begins, delete the saved usage counters that are too old. Measure their age from the day that was current
+            // before. After a long outage, the other compactors then still have a day to count them.
             if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
                 counted.clear();
                 self.record_outcome("meters", self.delete_old_meters(before).await);
@@ -163,12 +164,14 @@ impl Admin {
     }
 
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
-        // Release 0.2.0 set retentions without marking the catalog against a rollback to an older release, so mark it now.
+        // If a retention is set through the admin API, the catalog must get a format that older releases refuse, because they would ignore
+        // that retention. Release 0.2.0 skipped this step, so do it now.
         self.record_outcome("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
         self.count_days(tenant, meters, end_day).await
     }
 
-    /// Counts the usage of the tenants that this compactor owns and that are not in `counted` yet, and adds them to `counted`.
+    /// Counts the usage of each tenant that this compactor is responsible for, unless the tenant is in `counted`. Adds each counted tenant
+    /// to that set.
     pub(crate) async fn count_tenants(&self, counted: &mut BTreeSet<TenantId>) -> Result<(), StatusError> {
         let directory = &self.deps.directory;
         let end_day = self.first_open_day();

@@ -16,7 +16,7 @@ use prometheus::Registry;
 use crate::directory::Directory;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
-/// The keys and modification times of one day's saved usage counters, and the sum of these counters.
+/// The cached sum of the usage counters that were saved for one day. The list has the key and modification time of each object in the sum.
 type MeterSum = (Vec<(String, i64)>, Arc<DailyUsage>);
 
 /// The dependencies of [`Admin`].
@@ -59,7 +59,8 @@ pub struct Admin {
     pub(crate) metrics: Metrics,
     /// A random id of this process, which is part of the keys of its saved usage counters.
     pub(crate) run_id: String,
-    /// Caches the sum of the saved meters of each day. A recount of many tenants would otherwise read them again for each tenant.
+    /// Caches the sum of the saved usage counters of each day. Counting the usage of many tenants would otherwise read them again for each
+    /// tenant.
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
 }
 

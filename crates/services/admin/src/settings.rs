@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::{RestoreOrigin, TenantRecord};
 
-/// A tenant's record in the directory: its life number, state, title and limits, and the sources of restored profiles.
+/// A tenant's stored record: its state, title and limits, and the sources of restored profiles. It also has the number of earlier tenants
+/// with the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TenantSettings(pub(crate) TenantRecord);
@@ -52,7 +53,8 @@ impl TenantSettings {
         TenantLimits::RETENTIONS.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
     }
 
-    /// Returns the record of a restore from `life` into this tenant, if there was one.
+    /// Returns the record of a restore into this tenant from the source tenant `life` (a name with its life number), if there was such a
+    /// restore.
     pub fn find_origin(&self, life: &TenantLife) -> Option<&RestoreOrigin> {
         self.0.origins.get(&life.to_string())
     }

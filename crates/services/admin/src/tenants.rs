@@ -187,7 +187,8 @@ impl Admin {
             );
         }
         if creates && self.deps.directory.state_of(tenant) == Ok(TenantState::Removed) {
-            // A member that has not yet seen the end of the removal would count the new tenant's pushes for the removed tenant.
+            // First make all cluster members load the newest tenants. A member that has not seen the erasure finish would attribute the new
+            // tenant's pushes to the erased tenant.
             self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
         let edit = |record: &mut TenantRecord| {

@@ -12,24 +12,26 @@ use crate::records::{Records, Renewals, TokenRecord};
 use crate::token_keys::key_for_customer;
 
 const TOKENS_MAX: usize = 200_000;
-// Directory changes are never deleted, so these two constants limit how much a customer can add. They do not apply to operators.
+// Stored changes to tokens are never deleted, so these two constants limit how many of them a customer can cause. They do not apply to
+// operators.
 const TOKENS_PER_TENANT_MAX: usize = 1000;
 const RENEWALS_PER_DAY_MAX: u32 = 100;
 
-/// A checked request to create a token, or to change its expiry.
+/// A validated request to create a token, or to change its expiry.
 #[derive(Debug)]
 pub(crate) struct TokenCreation<'a> {
     pub(crate) name: &'a str,
     /// The token as it would be created now.
     pub(crate) token: TokenRecord,
-    /// Whether the caller supplied the hash. If not, an existing token with the same name, tenants and rights counts as the same token.
+    /// Whether the caller supplied the hash of the token's secret. If not, an existing token with the same name, tenants and rights counts
+    /// as the same token.
     pub(crate) has_chosen_hash: bool,
     /// Whether an existing token keeps its expiry.
     pub(crate) keeps_expiry: bool,
 }
 
 impl TokenCreation<'_> {
-    /// Returns the record to store.
+    /// Decides how the request changes the stored tokens, and returns the records to store. `file` has the tokens from the tokens file.
     pub(crate) fn decide(&self, state: &State, file: &[FileToken]) -> Result<Records, StatusError> {
         if !self.token.is_valid_at(self.token.created_at_ms) {
             return Err(self.refuse(ErrorCode::InvalidArgument, "it would expire in the past"));
@@ -180,7 +182,7 @@ pub(crate) fn one_token(key: &str, record: TokenRecord) -> Records {
     Records { tokens: [(key.to_owned(), Some(record))].into(), ..Records::default() }
 }
 
-/// Splits tenants or rights at their commas, and sorts them, so that equal sets are equal lists.
+/// Splits a comma-separated list of tenants or rights, and sorts it, so that two lists can be compared.
 pub(crate) fn to_sorted_list(joined: &impl ToString) -> Vec<String> {
     let mut list = Vec::from_iter(joined.to_string().split(',').map(str::to_owned));
     list.sort_unstable();

@@ -17,7 +17,7 @@ const NAME_BYTES_MAX: usize = 200;
 /// The sender of a request about tokens.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller<'a> {
-    /// The name and address for the audit trail.
+    /// The caller's name and network address, for the audit trail.
     pub(crate) actor: &'a str,
     pub(crate) tenants: &'a OwnTenants,
 }
@@ -122,8 +122,8 @@ impl Admin {
         for (key, token) in &state.records.tokens {
             let Some(token) = token.as_ref().filter(|token| is_wanted(&token.tenants)) else { continue };
             let author = author_of(key, token);
-            // If the tokens file has the same hash, the file takes precedence, so requests with that hash are not uses of the customer's
-            // token.
+            // A token in the tokens file takes precedence over a customer's token with the same hash. Requests with that hash then do not
+            // count as uses of the customer's token.
             let is_shadowed = author == TokenAuthor::Customer && self.is_in_file(&token.sha256);
             let sha256 = if is_shadowed { "" } else { &token.sha256 };
             listed.push(with_use(self.show_token(name_of(key), token), sha256, author));

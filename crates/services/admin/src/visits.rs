@@ -11,7 +11,8 @@ const SENDERS_MAX: usize = 1000;
 const USES_MAX: usize = 200_000;
 const TEXT_BYTES_MAX: usize = 200;
 
-/// The time and the address of the last request, by the [fingerprint](to_fingerprint) of its token. Releases up to 0.3.0 used the name.
+/// The time and client address of each token's last request, keyed by the token's [fingerprint](to_fingerprint). Releases up to 0.3.0 used
+/// the token's name as the key.
 pub(crate) type LastTokenUses = BTreeMap<String, (i64, String)>;
 
 /// Returns the identifier of a token in stored records. The token's hash is hashed again, so that the hashes from the tokens file are never
@@ -60,7 +61,8 @@ impl AccessTracker {
         let known = self.refused.entry(sender).or_default();
         *known = (known.0.max(last_at_ms), known.1 + requests);
         if self.refused.len() > SENDERS_MAX {
-            // Prefer recent senders with a known token, so that a flood of anonymous requests does not displace misconfigured agents.
+            // When the list of refused clients is full, keep recent clients with a known token first. A flood of anonymous requests then
+            // does not displace misconfigured agents.
             let mut all = Vec::from_iter(std::mem::take(&mut self.refused));
             all.sort_by_key(|(sender, (at_ms, _))| (*at_ms < last_at_ms - HOUR_MS, sender.token.is_empty(), -at_ms));
             self.refused = all.into_iter().take(SENDERS_MAX * 3 / 4).collect();

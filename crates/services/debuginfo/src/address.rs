@@ -30,7 +30,7 @@ pub struct Segment {
 }
 
 impl Layout {
-    /// Whether the table comes from a source map, so that its addresses encode lines and columns of a script.
+    /// Whether the symbol table comes from a JavaScript source map, so that its addresses encode lines and columns of a script.
     pub(crate) fn is_from_source_map(&self) -> bool {
         self.is_fixed && self.segments.is_empty()
     }
@@ -43,7 +43,8 @@ impl Layout {
 
     /// Translates a process address to the file's virtual address. Returns `None` if it is outside the mapping or the file.
     pub(crate) fn address_in_file(&self, address: u64, mapping: &MappingView<'_>) -> Option<u64> {
-        // Without a start address, the profiler has already translated the address. A fixed executable needs no translation.
+        // If the mapping has no start address, the profiler has already translated the address. An executable that is never relocated needs
+        // no translation.
         if mapping.memory_start == 0 || self.is_fixed {
             return Some(address);
         }

@@ -20,10 +20,11 @@ use crate::table::{FrameView, TableWriter};
 
 type Reader<'a> = EndianSlice<'a, RunTimeEndian>;
 
-/// Maximum number of interval boundaries held for one binary. Each takes eight bytes until they are sorted.
+/// Maximum number of addresses at which a function, inlined call or source line begins or ends, for one binary. Each takes eight bytes
+/// until they are sorted.
 const BOUNDARIES_MAX: usize = 32 << 20;
-/// The request's memory is charged for this many addresses at a time. The charge per address, `ADDRESS_BYTES`, also covers the line program
-/// rows that lookups cache.
+/// Memory is reserved from the request's budget for this many addresses at a time. The amount per address, `ADDRESS_BYTES`, also covers the
+/// DWARF line rows that lookups cache.
 const ADDRESSES_CHARGED: usize = 1 << 16;
 const ADDRESS_BYTES: u64 = 32;
 /// The number of lookups after which the `addr2line` context is recreated.
@@ -46,7 +47,7 @@ pub struct Conversion {
     pub rows: u64,
     /// Where the binary's code is loaded.
     pub layout: Layout,
-    /// The supplementary file that the binary refers to, if it was not attached.
+    /// The link to a supplementary debug file (from `dwz`) that the binary refers to, if that file was not supplied.
     pub missing_supplement: Option<SupplementLink>,
 }
 
@@ -173,10 +174,10 @@ fn charge_memory(bytes: u64) -> Result<(), ConvertError> {
     RequestMemory::current().take(usize::try_from(bytes).unwrap_or(usize::MAX)).map_err(ConvertError::Memory)
 }
 
-/// Collects the addresses at which the list of frames may change.
+/// Collects the addresses at which the function, the inlined calls or the source line may change.
 struct Boundaries<'a> {
     addresses: Vec<u64>,
-    /// The number of addresses for which the request has been charged.
+    /// The number of addresses for which memory has been reserved from the request's budget.
     charged: usize,
     layout: &'a Layout,
 }
@@ -289,7 +290,7 @@ impl<'a> Symbols<'a> {
     }
 }
 
-/// A frame with shared strings.
+/// One function at an address, with its source position. Its strings are reference-counted, so that frames can share them.
 #[derive(Clone, PartialEq, Eq)]
 struct Frame {
     /// The demangled name and the linker's name.
@@ -305,7 +306,8 @@ impl Frame {
     }
 }
 
-/// The latest interval, which is not written yet because the next one may extend it.
+/// The latest address range with its frames. It is not written to the table yet, because the next range may have the same frames and extend
+/// it.
 struct PendingInterval {
     start: u64,
     end: u64,
@@ -314,8 +316,8 @@ struct PendingInterval {
 
 struct TableBuilder<'a> {
     dwarf: Arc<gimli::Dwarf<Reader<'a>>>,
-    /// Caches everything that it parses, so it is recreated periodically to bound memory. `None` if the debug information is damaged; the
-    /// ELF symbol table is then the fallback.
+    /// The `addr2line` lookup context. It caches everything that it parses, so it is recreated periodically to bound memory. `None` if the
+    /// debug information is damaged, in which case the ELF symbol table is used.
     context: Option<Context<Reader<'a>>>,
     lookups: usize,
     symbols: Symbols<'a>,
@@ -378,8 +380,8 @@ impl TableBuilder<'_> {
             ahead = next();
             let name = match &frame.function {
                 Some(function) => function.raw_name().ok().map(|name| name_of(names, &name, function.language)),
-                // The ELF symbol table can name only the outermost function. An inlined function has no name here if the supplementary
-                // file of `dwz` is missing, and is then skipped.
+                // The debug information has no name for this frame. If it is the outermost function, take the name from the ELF symbol
+                // table. An inlined function is skipped; its name is missing if the supplementary file of `dwz` is missing.
                 None if matches!(ahead, Ok(None)) => symbols.at(address).map(|name| name_of(names, name, None)),
                 None => None,
             };

@@ -1,5 +1,5 @@
-//! Fetches binaries that were not uploaded from debuginfod servers (<https://sourceware.org/elfutils/Debuginfod.html>). It is disabled
-//! unless servers are configured. Only those servers are contacted, even if they redirect elsewhere.
+//! Fetches debug information from debuginfod servers (<https://sourceware.org/elfutils/Debuginfod.html>), for binaries that no user has
+//! uploaded. It is disabled unless servers are configured. Only those servers are contacted, even if they redirect elsewhere.
 //!
 //! Queries do not wait for a fetch. They queue the build id, and later queries get the names. A fetched file is stored as if it had been
 //! uploaded.

@@ -40,7 +40,7 @@ async fn receive(
             .to_str()
             .ok()
             .and_then(|text| text.parse().ok())
-            .ok_or_else(|| StatusError::invalid_argument("Upload-Offset must be a number of bytes"))?,
+            .ok_or_else(|| StatusError::invalid_argument("the header Upload-Offset must be a number of bytes"))?,
     };
     let mut body = body.into_data_stream();
     let received = uploads.receive(tenants.single()?, &id, offset, &mut body).await;

@@ -17,8 +17,8 @@ use crate::store::{Store, TableStamp};
 
 /// Maximum number of tenants in the cache. At this limit, the cache is cleared.
 const TENANTS_MAX: usize = 10_000;
-/// Object stores list modification times in whole seconds, so two uploads in quick succession can look identical. A stamp that was listed
-/// for this long is reliable.
+/// Object stores list modification times in whole seconds, so two uploads in quick succession can look identical. Once listings have shown
+/// the same size and time for this long, the table counts as unchanged.
 const STAMP_SETTLES_AFTER: Duration = Duration::from_secs(2);
 
 /// Identifies one upload of a symbol table. It changes when the table of a build id is replaced.
@@ -37,7 +37,7 @@ pub(crate) struct KnownTables {
 #[derive(Debug)]
 struct KnownTable {
     stamp: TableStamp,
-    /// When this stamp first appeared in a listing.
+    /// When a listing first showed the table with its current size and modification time.
     first_listed_at: Duration,
     /// The table's version, which is read when a query first needs it. It holds `None` if the table was deleted after the listing.
     version: OnceCell<Option<TableVersion>>,
@@ -69,7 +69,8 @@ impl KnownTables {
         Ok(Some(TableVersion(CacheKey::from_inputs(&(stamp, upload)))))
     }
 
-    /// Returns the cached entry for reuse in a newer listing, or `None` if the table's stamp has changed.
+    /// Returns the cached entry of a symbol table for reuse in a newer listing. Returns `None` if the table's size or modification time
+    /// (`stamp`) has changed.
     fn carry_over(&self, id: &BuildId, stamp: TableStamp) -> Option<KnownTable> {
         let known = self.tables.get(id).filter(|known| known.stamp == stamp)?;
         let is_settled = self.listed_at.saturating_sub(known.first_listed_at) >= STAMP_SETTLES_AFTER;

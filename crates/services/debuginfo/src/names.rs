@@ -1,5 +1,5 @@
-//! The debug information that one query uses. The query sees a single version of it, so that its cached results are stored under the right
-//! key.
+//! The symbol tables that one query uses. The query sees one version of each table throughout, so that its results are cached under the
+//! right key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::build_id::BuildId;
 use crate::known::{KnownTables, TableVersion};
 use crate::symboliser::Symboliser;
 
-/// Maximum number of versions that one query reads from the bucket at the same time.
+/// Maximum number of symbol tables whose version one query reads from the bucket at the same time.
 const READS_MAX: usize = 16;
 
 /// A list of build ids, each with the version of its symbol table.
@@ -36,7 +36,7 @@ pub struct QuerySymbolTables {
 }
 
 impl QuerySymbolTables {
-    /// Creates the view for one query. This sends no request to the bucket.
+    /// Creates one query's view of the tenant's symbol tables. This sends no request to the bucket.
     pub fn new(tenant: &TenantId, symboliser: Option<&Symboliser>) -> Self {
         Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new() }
     }

@@ -1,7 +1,8 @@
-//! Adds resolved names on top of a partition's symbols: locations get lines, and the function tree is rebuilt with them.
+//! Adds function names for native addresses to the stored symbols of one service (a partition). Locations get lines, and the function tree
+//! is rebuilt with them.
 //!
-//! The names are a *layer* of their own, which is cached without the symbols below it. The symbols of a head only grow, so its layer is
-//! extended by the new stacks and is not built again.
+//! The added names form a *layer*, which is cached separately from the stored symbols, the *base*. The symbols in an ingester's memory only
+//! grow, so their layer is extended with the new stacks instead of being rebuilt.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ const TEXT_BYTES: usize = 64;
 /// A [`SymbolSource`] that extends `base` with names for its unresolved locations.
 pub(crate) struct Overlay {
     pub(crate) base: Arc<dyn SymbolSource>,
-    /// The resolved names. The layer covers at least all stacks of `base`.
+    /// The names that symbol tables provide. They cover at least all stacks of `base`.
     pub(crate) layer: Arc<NameLayer>,
 }
 
@@ -26,7 +27,8 @@ pub(crate) struct Overlay {
 #[derive(Clone, Debug)]
 pub(crate) struct NameLayer {
     id: TableId,
-    /// The first function id that belongs to the layer. It is higher than all function ids that the base's locations use.
+    /// The first id of the functions that were resolved from symbol tables. It is higher than all function ids that the stored locations
+    /// use.
     first_function: u32,
     functions: Vec<Function>,
     function_ids: HashMap<Function, u32>,
@@ -40,9 +42,9 @@ pub(crate) struct NameLayer {
     lines: Vec<LineView>,
     /// The names that each location adds to a call path, outermost first.
     path_names: Vec<u32>,
-    /// For each mapping, whether the layer has resolved any of its addresses.
+    /// For each mapping, whether a symbol table has resolved any of its addresses.
     named_mappings: Vec<bool>,
-    /// The function node of each stack.
+    /// For each stack, the node of the function tree at which it ends.
     stack_nodes: Vec<u32>,
     /// For each stack, whether none of its frames has a function.
     is_unnamed: Vec<bool>,
@@ -62,14 +64,15 @@ struct Function {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Location {
-    /// The start and end index in the layer's `lines`. The range is empty unless the layer has resolved the location.
+    /// The start and end index of the location's frames in `NameLayer::lines`. The range is empty unless a symbol table has resolved the
+    /// location.
     lines: [u32; 2],
-    /// The start and end index in the layer's `path_names`.
+    /// The start and end index of the location's function names in `NameLayer::path_names`.
     path: [u32; 2],
     has_function: bool,
 }
 
-/// A location of the base that the layer does not have yet.
+/// A stored location that has not been looked up in the symbol tables yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NewLocation {
     pub(crate) location: u32,
@@ -121,7 +124,8 @@ impl NameLayer {
         self.stack_nodes.len() as u32
     }
 
-    /// Step 1 of extending the layer: lists the locations that appear for the first time in the new stacks of `base`.
+    /// Step 1 of adding names for new stacks: lists the locations that appear for the first time in the new stacks of `base`, the stored
+    /// symbols.
     pub(crate) fn find_new_locations(&mut self, base: &dyn SymbolSource) -> Vec<NewLocation> {
         let mut found = Vec::new();
         let mut first_function = self.first_function;
@@ -139,15 +143,16 @@ impl NameLayer {
             first_function = lines.iter().map(|line| line.function + 1).fold(first_function, u32::max);
             found.push(NewLocation { location, mapping, address, has_lines: !lines.is_empty() });
         }
-        // The base may have gained functions. Renumber the layer's functions so that their ids stay above those of the base.
+        // The stored symbols may have gained functions. Renumber the functions from symbol tables, so that their ids stay above the stored
+        // ones.
         let shift = first_function - self.first_function;
         self.lines.iter_mut().for_each(|line| line.function += shift);
         self.first_function = first_function;
         found
     }
 
-    /// Step 2 of extending the layer: appends a frame to a new location. All frames of a location must be added consecutively, innermost
-    /// first.
+    /// Step 2 of adding names for new stacks: appends a frame to a new location. All frames of a location must be added consecutively,
+    /// innermost first.
     pub(crate) fn add_frame(&mut self, at: NewLocation, frame: FrameView<'_>) {
         let function = Function {
             name: self.intern(frame.function),
@@ -174,13 +179,14 @@ impl NameLayer {
         !self.lines_of(at.location).is_empty()
     }
 
-    /// Step 3 of extending the layer: adds the new stacks to the function tree.
+    /// Step 3 of adding names for new stacks: adds these stacks to the function tree.
     pub(crate) async fn add_stacks(&mut self, base: &dyn SymbolSource, locations: &[NewLocation]) {
         locations.iter().for_each(|at| self.add_path(base, *at));
         for stack in self.stack_count()..base.stack_count() {
             let parent = base.stack_parent(stack) as usize;
             let Location { path, has_function, .. } = self.get(base.stack_location(stack));
-            // Unnamed callers above the first function are dropped, as in stored trees.
+            // If this is the stack's first frame with a function, attach it to the root and drop its unnamed callers. Stored function trees
+            // do the same.
             let above = if self.is_unnamed[parent] && has_function { 0 } else { self.stack_nodes[parent] };
             let node = (path[0]..path[1]).fold(above, |node, at| self.child(node, self.path_names[at as usize]));
             self.stack_nodes.push(node);

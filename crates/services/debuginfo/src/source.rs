@@ -55,8 +55,8 @@ impl<'a> SymbolisedSource<'a> {
 
     async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, SourceError> {
         let base = self.source.symbols(part, SymbolDetail::Locations).await?;
-        // Key a block's layer by the block, because its symbols get a new id whenever they are decoded. Key a head's layer by its symbol
-        // table, which outlives flushes.
+        // Choose the cache key for the resolved names. For a block, use the block's id, because its symbols get a new id whenever they are
+        // decoded. For rows in an ingester's memory, use the id of their symbols, which survives flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
             Some(block @ PartitionContentId::Block(..)) => Some(CacheKey::from_inputs(&(block, tables))),
             _ => base.table_id().map(|id| CacheKey::from_inputs(&(id, tables))),
@@ -71,7 +71,7 @@ impl<'a> SymbolisedSource<'a> {
         Ok(Overlay { base, layer })
     }
 
-    /// Adds the stacks that the layer lacks.
+    /// Resolves the native addresses of the stacks that are not in the cached names yet, and adds these stacks.
     async fn extend(
         &self,
         layer: &mut NameLayer,
@@ -108,7 +108,7 @@ async fn resolve(
 ) -> Result<(), SourceError> {
     let address = |at: &NewLocation| {
         let in_file = table.layout.address_in_file(at.address, &base.mapping(at.mapping));
-        // No interval contains `u64::MAX`, so an address outside the file stays unresolved.
+        // No address range of a symbol table contains `u64::MAX`, so an address outside the file stays unresolved.
         in_file.unwrap_or(u64::MAX)
     };
     let addresses: Vec<u64> = locations.iter().map(address).collect();

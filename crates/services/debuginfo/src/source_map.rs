@@ -27,7 +27,8 @@ use crate::uses::UseOutcome;
 
 /// Maximum size of a source map file.
 const MAP_BYTES_MAX: usize = 128 << 20;
-/// The estimated memory for converting one byte of a source map. A position grows from a few bytes to 24, but most of a file is plain text.
+/// The estimated memory for converting one byte of a source map. Each mapped position grows from a few bytes to 24 when decoded, but most
+/// of a file is plain text.
 const MEMORY_PER_BYTE: usize = 4;
 /// Maximum length of a name or path. Longer ones are dropped, because a small map could repeat one very often and produce a huge table.
 const TEXT_BYTES_MAX: usize = 512;
@@ -52,8 +53,8 @@ fn without_mark(file: &[u8]) -> &[u8] {
     file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file)
 }
 
-/// Converts a source map to a symbol table. A name covers only the first column of its token, so that a lookup cannot match the token that
-/// precedes a function.
+/// Converts a source map to a symbol table. An original name is recorded only for the first column of its token. Otherwise, looking up a
+/// function's start could return the name of the preceding token.
 pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
     if file.len() > MAP_BYTES_MAX {
         return Err(ConvertError::TooLarge {
@@ -151,8 +152,8 @@ impl Symboliser {
         let mut problems = Vec::new();
         for (file, mut numbers) in by_file {
             numbers.retain(|at| frames[*at].start_column > 0);
-            // A bundle usually runs in a different folder than it was built in, so use the longest suffix of its path that has a source
-            // map.
+            // A bundled script usually runs in a different folder than it was built in. So use the longest suffix of its path that has a
+            // source map.
             let path = to_path(file);
             let ends = std::iter::once(&*path).chain(path.match_indices('/').map(|(at, _)| &path[at + 1..]));
             let mut ids = ends.filter_map(|end| BuildId::parse(&source_map_id(service, version, end)));
@@ -179,7 +180,8 @@ impl Symboliser {
             let why = outcome.explain_for_map();
             problems.extend(why.map(|why| (outcome, format!("the source map of {path} was not used: {why}"))));
         }
-        // In some scripts, only the bundler's own code runs, so their maps match nothing. Do not report that if other maps match.
+        // In some scripts, only code that the bundler generated runs, so their source maps match no frame. Do not report that as a problem
+        // if other source maps match.
         let fits_build = originals.iter().any(Option::is_some);
         let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
         let problem = problem.map(|(_, text)| text);
@@ -203,8 +205,8 @@ fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
         if frame.line == frame.start_line { start } else { to_address(frame.line.saturating_sub(1), u32::MAX - 1) };
     // V8 counts columns in UTF-16 code units. An anonymous function has no name in the script.
     let length = if frame.function.starts_with('(') { 0 } else { frame.function.encode_utf16().count() };
-    // V8 may have inferred a longer name from several tokens. The token at that distance would then be unrelated, so allow a gap only for
-    // short names.
+    // The function's name is searched at a fixed distance before its start. V8 may have composed a long name from several tokens, and the
+    // token at that distance would then be unrelated. So allow text such as `=function` in between only for short names.
     let is_possible = |gap: &str| length > 0 && (gap.is_empty() || length <= MINIFIED_LENGTH_MAX);
     let name_column = |gap: &str| column.checked_sub((length + gap.len()) as u32).filter(|_| is_possible(gap));
     [start, sampled]
@@ -223,8 +225,8 @@ struct Place {
     line: u32,
 }
 
-/// Translates a frame to the original source. `found` has one entry per address of [`list_addresses`]. If the map has no name, as for
-/// methods, the frame keeps its name.
+/// Translates a frame to the original source. `found` has one entry per address of [`list_addresses`]. If the source map has no name for
+/// the function, as with methods, the frame keeps its name.
 fn to_original(frame: &ScriptFrame, found: &[Option<Place>]) -> Option<ScriptFrame> {
     let [Some(start), sampled, names @ ..] = found else { return None };
     let nearest_word = names.iter().flatten().map(|place| &place.word).find(|word| !word.is_empty());

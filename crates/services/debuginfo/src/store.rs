@@ -27,8 +27,8 @@ pub(crate) struct FileMetadata {
 }
 
 impl FileMetadata {
-    /// Whether the file is a source map whose metadata includes a hash of its content. A map's build id identifies only its script, so the
-    /// content can change.
+    /// Whether the file is a source map whose metadata includes a hash of its content. The build id of a source map identifies only its
+    /// script, so two different maps can have the same build id.
     pub(crate) fn is_map_with_content_id(&self) -> bool {
         self.kind == 0 && self.name.ends_with(".map") && !self.otel_file_id.is_empty()
     }
@@ -80,12 +80,12 @@ pub(crate) struct StoredObjects {
     pub(crate) has_upload: bool,
     /// The size of each uploaded part, by offset.
     pub(crate) parts: BTreeMap<u64, u64>,
-    /// The names of the objects that record the uses of the table.
+    /// The names of the objects that record whether the symbol table has resolved any frames.
     pub(crate) uses: Vec<String>,
 }
 
 impl StoredObjects {
-    /// The number of contiguous bytes from the start of the file.
+    /// Returns how many bytes have been uploaded, counted from the start of the file up to the first gap.
     pub(crate) fn bytes(&self) -> u64 {
         self.parts.iter().fold(0, |at, (offset, bytes)| if *offset == at { at + bytes } else { at })
     }
@@ -219,7 +219,8 @@ impl Store {
         Ok(file)
     }
 
-    /// Writes the table and then its marker, so that readers never find a marker without a table.
+    /// Writes the symbol table and then `object.json`, which marks it as complete. Readers therefore never find that marker without a
+    /// table.
     pub(crate) async fn finish(
         &self,
         tenant: &TenantId,
@@ -254,13 +255,14 @@ impl Store {
         Ok(())
     }
 
-    /// Deletes the table's marker, so that readers ignore the table while it is replaced.
+    /// Deletes `object.json`, which marks the symbol table as complete, so that readers ignore the table while it is replaced.
     pub(crate) async fn drop_marker(&self, tenant: &TenantId, id: &BuildId) -> Result<(), StatusError> {
         self.bucket.delete_all(&[key(tenant, id, TABLE)]).await.map_err(status)?;
         Ok(())
     }
 
-    /// Deletes the marker first and then everything else, so that readers never find a marker without a table.
+    /// Deletes all objects of a build id. `object.json`, which marks the symbol table as complete, goes first, so that readers never find
+    /// it without a table.
     pub(crate) async fn delete(&self, tenant: &TenantId, id: &BuildId) -> Result<(), StatusError> {
         let listed = self.list_one(tenant, id).await?;
         self.drop_marker(tenant, id).await?;

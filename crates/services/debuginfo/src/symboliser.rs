@@ -28,11 +28,12 @@ const GROUPS_MAX: usize = 16;
 pub struct SymboliserDeps {
     /// The bucket that holds the symbol tables.
     pub bucket: Bucket,
-    /// Determines when the cached build ids are refreshed.
+    /// The clock that determines when the cached list of build ids is refreshed.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
-    /// Part of the cache keys, so that a new tenant never sees the symbols of a removed tenant with the same name.
+    /// The number that distinguishes each tenant from removed tenants with the same name. It is part of the cache keys, so that a new
+    /// tenant never sees a removed tenant's symbols.
     pub lives: TenantLives,
 }
 
@@ -130,8 +131,8 @@ impl Symboliser {
         self.inner.tables.run_pending_tasks().await;
     }
 
-    /// The symbol table of a build id, in this version or a later one. Returns `None` if it has been deleted or is damaged; damage is
-    /// logged.
+    /// Returns the symbol table of a build id, from the requested upload or a later one. Returns `None` if the table has been deleted or is
+    /// damaged; damage is logged.
     pub(crate) async fn table(
         &self,
         tenant: &TenantId,
@@ -194,15 +195,15 @@ impl Symboliser {
             }
             named += found;
         }
-        // For source maps, the caller records the use. One script frame needs several lookups, so a match here does not mean that a frame
-        // was named.
+        // Record whether the table has resolved a frame. For source maps, the caller does that, because one script frame needs several
+        // lookups and a single match does not prove success.
         if !loaded_table.layout.is_from_source_map() && !addresses.is_empty() {
             loaded_table.uses.record(if named > 0 { UseOutcome::Named } else { UseOutcome::NoMatch });
         }
         let count = |outcome: &str, by: u64| self.inner.metrics.addresses.with_label_values(&[outcome]).inc_by(by);
         count("named", named);
         count("unknown", addresses.len() as u64 - named);
-        // Insert the table again to update its weight, which has grown with the decoded groups.
+        // Insert the table into the cache again to update its recorded size, which has grown with the decoded row groups.
         self.inner.tables.insert(loaded_table.key.clone(), Arc::clone(loaded_table)).await;
         Ok(())
     }

@@ -17,18 +17,18 @@ use parquet::file::statistics::Statistics;
 
 use crate::error::ConvertError;
 
-/// The approximate number of rows per row group. A group ends after the interval that reaches this size, so intervals are never split.
+/// The approximate number of rows per row group. All rows of one address range stay in the same group, so a group can be slightly larger.
 const GROUP_ROWS: usize = 65_536;
 
-/// One frame of an interval.
+/// One of the stack frames that an address range resolves to. A range has several frames if functions are inlined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameView<'a> {
     pub(crate) function: &'a str,
     /// The linker's name, which equals `function` if the name is not mangled.
     pub(crate) system_name: &'a str,
-    /// Empty if unknown.
+    /// The path of the source file. Empty if unknown.
     pub(crate) filename: &'a str,
-    /// 0 if unknown.
+    /// The line in the source file. 0 if unknown.
     pub(crate) line: u32,
 }
 

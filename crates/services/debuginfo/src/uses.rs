@@ -18,7 +18,7 @@ pub(crate) enum UseOutcome {
     Named,
     /// The table has none of the profile's addresses or positions.
     NoMatch,
-    /// The table is a source map, and the profile has no columns in its script.
+    /// The table is a source map, but the profile has no column numbers for the script, so positions cannot be looked up.
     NoColumns,
 }
 
@@ -44,7 +44,8 @@ impl UseOutcome {
     }
 }
 
-/// Records the outcomes of a symbol table in the bucket. Each outcome is written at most once while the table is cached.
+/// Records in the bucket whether a symbol table has resolved frames, or why not. Each kind of outcome is written at most once while the
+/// table is cached.
 #[derive(Debug)]
 pub(crate) struct UseRecorder {
     store: Store,

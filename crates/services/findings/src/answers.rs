@@ -25,8 +25,8 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) limit: usize,
 }
 
-/// Merges advice into the open regression that introduced the waste, so that the cost is not counted twice. The
-/// regression gets the remedy of the advice.
+/// If an open regression introduced the waste that an advice finding reports, merges the advice into the regression, so that the cost is
+/// not counted twice. The regression gets the suggested fix of the advice.
 fn fold_advice(findings: &mut Vec<StoredFinding>) {
     let is_open = |it: &Finding, kind: FindingKind| (it.kind, it.state) == (kind, FindingState::Open);
     for stored in findings.extract_if(.., |it| is_open(&it.finding, FindingKind::Advice)).collect::<Vec<_>>() {
@@ -58,7 +58,8 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
 }
 
 impl Findings {
-    /// Loads a tenant's document with current prices, and without expired entries and services that are not watched.
+    /// Loads a tenant's findings and releases, with current prices. Leaves out expired entries, and services for which findings are
+    /// disabled.
     async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
@@ -95,7 +96,8 @@ impl Findings {
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> Checked {
         let census = document.census.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
-        // The first version that the watch sees of a service is not a release.
+        // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
+        // with.
         let is_first = |release: &Release| {
             let mut others = document.releases.iter().map(|stored| &stored.release);
             release.verdict == Verdict::NotJudged
@@ -103,7 +105,8 @@ impl Findings {
         };
         let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
         let pending = || recent().filter(|release| release.verdict == Verdict::Pending);
-        // A release that is pending in several environments is ready when its newest rollout is.
+        // A release can await its verdict in several environments. It can be judged once the environment that got it last has run it long
+        // enough.
         let newest_start_ms =
             |release: &Release| release.environments.last().map_or(release.since_ms, |it| it.since_ms);
         let coverages = || document.leak_coverage.values().copied();
@@ -180,7 +183,7 @@ impl Findings {
         };
         if !is_watched(&reader.limits, service) {
             let reason =
-                "The service is not watched, because of the limit findings.enabled or findings.ignored-services.";
+                "The service is not watched for findings, because findings.enabled is false or findings.ignored-services excludes it.";
             return Ok(Some(release(Verdict::NotJudged, reason)));
         }
         let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);

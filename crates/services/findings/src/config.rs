@@ -7,7 +7,7 @@ use flamelake_config::Secret;
 flamelake_config::section! {
     /// Findings: regressions, leaks and outliers that queriers find by themselves.
     pub struct FindingsConfig {
-        /// How often the watch checks new releases, and repeats open alerts.
+        /// How often queriers check new releases for regressions, and send open alerts again.
         "findings.interval" => pub interval: Duration = Duration::from_secs(300),
         /// URL to which the findings of all tenants are posted, except advice. Separate the replicas of an Alertmanager with spaces. Empty:
         /// no webhook.

@@ -1,5 +1,5 @@
-//! Decides what is sent to a tenant's webhook in a round. A chat receives each finding once. An Alertmanager receives all open findings in
-//! every round, because it forgets them when it restarts. It is also notified when each one ends.
+//! Decides what is sent to a tenant's webhook after each periodic check. A chat receives each finding once. An Alertmanager receives all
+//! open findings every time, because it forgets them when it restarts. It is also notified when each one ends.
 
 use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{StatusError, TenantId};
@@ -10,7 +10,7 @@ use crate::reader::is_watched;
 use crate::service::Findings;
 use crate::webhook::{DeliveryFailure, Destination, WebhookFormat};
 
-/// One message to a chat has at most this many findings. The others follow in the next round.
+/// One message to a chat has at most this many findings. The others follow after the next periodic check.
 const CHAT_FINDINGS_MAX: usize = 20;
 
 impl Findings {
@@ -46,8 +46,8 @@ impl Findings {
             {
                 post.push(finding.clone());
             }
-            // Alertmanager identifies an alert by its labels. So the old alert is resolved when they change, as when a regression reaches
-            // production.
+            // Alertmanager identifies an alert by its labels. If a finding's labels change, for example because a regression reaches
+            // production, resolve the alert with the old labels.
             if let Some(labels) = alerted
                 .clone()
                 .filter(|labels| format == WebhookFormat::Alertmanager && (!is_open || *labels != finding.labels))

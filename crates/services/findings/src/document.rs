@@ -25,22 +25,22 @@ const ERASED_MAX: usize = 256;
 const UNSEEN_MS: i64 = 2 * DAY_MS;
 const OUTLIER_UNSEEN_MS: i64 = 3 * HOUR_MS;
 
-/// The findings, releases and progress of the watch that are stored for one tenant.
+/// What is stored for one tenant: its findings, its releases, and how far the periodic checks have got.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct FindingsDocument {
     /// The time up to which the periodic checks have covered the profiles. A manual refresh does not advance it.
     pub(crate) watched_ms: Option<i64>,
     pub(crate) census: Option<ServiceCounts>,
-    /// Which leaks the last check of each service could have found, by [`service_key`].
+    /// For each service, which leaks its last check could have detected with the available profiles. The key is the [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakCoverage>,
     pub(crate) findings: Vec<StoredFinding>,
     pub(crate) releases: Vec<StoredRelease>,
-    /// The ids of the newest deletes that were applied.
+    /// The ids of the newest delete requests whose findings and releases have been removed from this document.
     pub(crate) erased: Vec<String>,
 }
 
-/// The numbers of services that the last full check of a tenant has seen.
+/// How many services the last full check of a tenant saw: in total, with version labels, and with profiles that can show leaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ServiceCounts {
@@ -71,11 +71,11 @@ pub(crate) struct StoredRelease {
     pub(crate) release: Release,
     /// When the release should be judged again, unless its verdict is final.
     pub(crate) next_ms: Option<i64>,
-    /// Number of attempts whose queries failed.
+    /// The number of attempts to judge the release that failed because of a query error.
     pub(crate) failures: u32,
 }
 
-/// One result of a check.
+/// One result of checking a service, expressed as a change to the tenant's stored findings and releases.
 #[derive(Clone, Debug)]
 pub(crate) enum DocumentChange {
     /// A check has produced this finding. Its state is `Resolved` if the problem has already ended.
@@ -105,8 +105,8 @@ pub(crate) fn service_key(service: &str) -> String {
 }
 
 impl StoredFinding {
-    /// Returns the time that is compared with the retention period. A regression names the previous version, so it
-    /// expires together with its release.
+    /// Returns the timestamp that decides when the finding expires. For a regression, that is its start, because it names the previous
+    /// version and must expire together with its release. For other findings, it is when they were last seen.
     fn age_ms(&self) -> i64 {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
@@ -182,7 +182,7 @@ impl FindingsDocument {
         }
     }
 
-    /// Stores the counts of services, and drops the leak coverage of all services whose key is not in `with_memory`.
+    /// Stores the counts of services. Also drops the record of the last leak check for each service whose key is not in `with_memory`.
     pub(crate) fn set_census(&mut self, census: ServiceCounts, with_memory: &BTreeSet<String>) {
         self.census = Some(census);
         self.leak_coverage.retain(|key, _| with_memory.contains(key));
@@ -190,8 +190,8 @@ impl FindingsDocument {
 
     fn apply_release(&mut self, new: StoredRelease) {
         let Release { service, version, verdict, .. } = &new.release;
-        // A final verdict is never replaced by an undecided one. Its profiles may have expired since, or the new result may come from a
-        // check that began earlier.
+        // Never replace a release's final verdict with an undecided one. The profiles behind the verdict may have expired since, or the new
+        // result may come from a check that began earlier.
         let is_judged = |release: &Release| {
             release.verdict.is_final() || release.environments.iter().any(|environment| environment.verdict.is_final())
         };
@@ -236,14 +236,13 @@ impl FindingsDocument {
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()
     }
 
-    /// Drops every entry that may be derived from deleted profiles. Entries do not record all labels of their profiles, so this drops all
-    /// entries of each service that the selector can match, except those about another time.
+    /// Drops every finding and release that may be derived from deleted profiles. They do not record all labels of their profiles. So this
+    /// drops the entries of every service that the selector can match, unless they concern a different time.
     pub(crate) fn erase(&mut self, delete_id: &str, selector: &Selector, range: TimeRange) {
         if self.erased.iter().any(|id| id == delete_id) {
             return;
         }
-        // An entry also depends on the baseline and the history before its start, so the range is extended into the
-        // past.
+        // A finding or release is also derived from earlier profiles, with which it was compared. So extend its time range into the past.
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.admits(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms

@@ -162,7 +162,7 @@ async fn releases(
     let request = Request::new(tenancy, &headers, query)?;
     let service = given(&request.params.service);
     let version = given(&request.params.version);
-    // A CI gate must not get the verdict on another tenant's release, so a request for a version must name exactly one
+    // A CI job must not get the verdict on another tenant's release, so a request for one version of a service must name exactly one
     // tenant.
     if version.is_some() {
         request.tenants.exactly_one("the verdict on a version")?;

@@ -1,4 +1,5 @@
-//! Checks one service. Each submodule fetches what one rule needs, and turns the rule's result into changes of the document.
+//! Checks one service for findings. Each submodule fetches the profiles that one detection rule needs, and turns the rule's result into
+//! changes to the stored findings.
 
 mod releases;
 mod regressions;
@@ -17,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
 use crate::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
 
-/// How often the watch runs each rule.
+/// How often the periodic checks look for outliers, for leaks and for known waste.
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
 const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
 pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
@@ -29,14 +30,14 @@ pub(crate) enum InspectionTrigger {
     FirstRound,
     /// A periodic check of the time since the previous one. Only the rules that are due run.
     Round,
-    /// A client has asked to judge the span. Every rule runs, and nothing waits for further profiles.
+    /// A client has requested an immediate check of a time range. Every rule runs, and no rule waits for further profiles.
     Refresh,
 }
 
 /// The check of one service.
 pub(crate) struct Inspection<'a> {
     pub(crate) reader: &'a ProfileReader,
-    /// The document as it was before the check.
+    /// The tenant's stored findings and releases as they were before the check.
     pub(crate) known: &'a FindingsDocument,
     pub(crate) service: &'a str,
     pub(crate) inventory: &'a ServiceInventory,
@@ -69,7 +70,8 @@ impl Inspection<'_> {
         self.occasion != InspectionTrigger::Round || period(self.span.from_ms) != period(self.span.until_ms)
     }
 
-    /// Reads the service's processes within the span, and for at least `length_ms` before its end.
+    /// Reads the service's processes that have profiles of `subject`, such as CPU or memory. It reads the checked time range, extended into
+    /// the past to at least `length_ms`.
     async fn read_subject(&self, subject: Subject, length_ms: i64) -> Result<Option<ProfiledFleet>, StatusError> {
         let span = TimeSpan::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
         self.reader.read_subject(&select_service(self.service), self.inventory, subject, span).await

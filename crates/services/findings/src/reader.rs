@@ -1,4 +1,4 @@
-//! Turns what the rules need into queries of one tenant. Queries run one at a time, and stay within the retention.
+//! Runs the queries that the detection rules for findings need, for one tenant. Queries run one at a time, and stay within the retention.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,15 +29,16 @@ use crate::webhook::Webhook;
 /// The profile types, versions and environments that a service has within a time span.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServiceInventory {
-    /// The IDs of the watched types.
+    /// The ids of the service's profile types that are checked for findings, grouped by what they measure.
     pub(crate) types: BTreeMap<Subject, BTreeSet<String>>,
-    /// The first of the tenant's version labels that the service has.
+    /// The name of the label that holds the service's version. It is the first of the tenant's configured version labels that the service
+    /// has.
     pub(crate) version_label: Option<String>,
     /// The pairs of version and environment name that occur in the service's profiles of time or allocations.
     pub(crate) rollouts: BTreeSet<(String, String)>,
 }
 
-/// The processes of a service with one profile type.
+/// The processes of one service, with the values of their profiles of one profile type.
 #[derive(Clone, Debug)]
 pub(crate) struct ProfiledFleet {
     pub(crate) subject: Subject,
@@ -88,7 +89,7 @@ impl ProfileReader {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
             (query, Some(source)) => source.count_requests(&self.webhook, &self.tenant, query, service, span).await,
-            (_, None) => Err("findings.prometheus-url is not set".to_owned()),
+            (_, None) => Err("findings.prometheus-url is not set, but findings.requests-query requires it".to_owned()),
         };
         counted.unwrap_or_else(|error| {
             warn!(tenant = %self.tenant, service, error, "cannot count requests: check findings.requests-query and findings.prometheus-url");
@@ -96,8 +97,8 @@ impl ProfileReader {
         })
     }
 
-    /// Builds a selection whose range is limited by the retention and the maximum look-back. Returns `None` if nothing
-    /// of the span remains.
+    /// Builds a profile selection for `span`, shortened to fit the retention and the maximum look-back. Returns `None` if nothing of the
+    /// time range remains.
     fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
@@ -109,7 +110,7 @@ impl ProfileReader {
         self.querier.read(&self.tenant, query, self.urgency).await
     }
 
-    /// Lists the services that match a selector, with what they have pushed.
+    /// Lists the services that match a selector, each with its profile types, versions and environments.
     pub(crate) async fn list_services(
         &self,
         selector: &Selector,
@@ -213,7 +214,7 @@ impl ProfileReader {
         }
     }
 
-    /// Reads the lines of a function in the stacks that pass `focus`, which is the text of a filter.
+    /// Reads the cost of each source line of a function. `focus` is a stack filter in text form, and only stacks that match it are counted.
     pub(crate) async fn read_lines(
         &self,
         profile_type: &ProfileType,
@@ -232,8 +233,8 @@ impl ProfileReader {
         Ok(lines)
     }
 
-    /// Runs a synchronous rule on its own thread, and serves its requests for stacks. After a failed query or a
-    /// cancellation, this function returns at once, and the rule gets empty trees until it ends.
+    /// Runs a synchronous detection rule on its own thread, and runs the queries for the call trees that the rule requests. After a failed
+    /// query or a cancellation, this function returns at once, and the rule gets empty trees until it ends.
     pub(crate) async fn with_stacks<T: Send + 'static>(
         &self,
         profile_type: &ProfileType,
@@ -260,7 +261,8 @@ impl ProfileReader {
         result.await.map_err(|_| StatusError::internal("a check for findings ended unexpectedly"))
     }
 
-    /// Reads the cost of each function including its callees, summed per cell and keyed by the index of the cell.
+    /// Reads the cost of each function, including its callees, over time. Costs are summed per ten-minute interval (a cell), and keyed by
+    /// the index of that interval.
     pub(crate) async fn read_sums(
         &self,
         profile_type: &ProfileType,

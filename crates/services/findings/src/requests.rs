@@ -1,5 +1,5 @@
-//! Queries the operator's Prometheus for the requests of a service. An answer that may be incomplete is not used, because missing
-//! requests would look like slower code.
+//! Queries the operator's Prometheus for the request rate of a service. An answer that may be incomplete is not used, because too few
+//! requests would make the code look slower per request.
 
 use flamelake_analysis::watch::{CELL_MS, RequestSeries, TimeSpan};
 use flamelake_model::label_meaning::Meaning;
@@ -54,7 +54,8 @@ impl Prometheus {
         headers
     }
 
-    /// Queries the request rate of a service in each cell of a span. The error is a message for the server logs.
+    /// Queries the request rate of a service for each ten-minute interval (a cell) of a time range. The error is a message for the server
+    /// logs.
     pub(crate) async fn count_requests(
         &self,
         webhook: &Webhook,
@@ -90,7 +91,7 @@ fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestSeries>, S
             Err(format!("the Prometheus response has a warning and may be incomplete: {}", answer["warnings"][0]))
         }
         _ if answer["isPartial"] == true => Err("the Prometheus response is marked as incomplete".to_owned()),
-        series if series.is_empty() => Err("the Prometheus query returned no series".to_owned()),
+        series if series.is_empty() => Err("the Prometheus query returned no series: check findings.requests-query".to_owned()),
         series => Ok(series.iter().map(to_series).collect()),
     }
 }
@@ -107,7 +108,7 @@ fn fill_in(query: &str, service: &str) -> String {
 fn to_series(series: &Value) -> RequestSeries {
     let labels = Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
-    // A point's rate covers the time before its timestamp, so it belongs to the previous cell.
+    // A point's rate covers the time before its timestamp, so it belongs to the ten-minute interval that ends there.
     let to_cell =
         |point: &Value| Some(((point[0].as_f64()? * 1000.0) as i64 / CELL_MS - 1, point[1].as_str()?.parse().ok()?));
     RequestSeries {

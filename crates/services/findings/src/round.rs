@@ -15,13 +15,14 @@ use crate::inspection::{Inspection, InspectionTrigger};
 use crate::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
 use crate::service::Findings;
 
-/// The watch stays this far behind the current time, because the newest profiles have not arrived yet.
+/// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
-/// A profile is stamped with the time at which it began, and can arrive much later: it may be long, or wait in an agent or a collector. So
-/// the watch also looks for new profiles this far before its last round. This is the default of `validation.reject-older-than`.
+/// A profile's timestamp is the time at which it began. It can arrive much later, because it may be long, or wait in an agent or a
+/// collector. So each periodic check also looks for new profiles this far before the previous check. This is the default of
+/// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
-/// Results are stored this often, so that a long pass loses little when its process is killed.
+/// Results are stored this often, so that a long check of many services loses little when its process is killed.
 const STORE_EVERY: Duration = Duration::from_secs(20);
 
 /// Marks a tenant as being refreshed until it is dropped.
@@ -34,7 +35,7 @@ impl Drop for RefreshGuard<'_> {
 }
 
 impl Findings {
-    /// Checks what has happened since the last round. Returns the new document.
+    /// Checks the tenant's profiles that are new since the last periodic check. Returns the updated findings and releases.
     pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let reader = self.reader(tenant, Urgency::Background);
         let known = self.store.load(tenant).await?;
@@ -52,8 +53,8 @@ impl Findings {
         }
         let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
         let finish = |document: &mut FindingsDocument| {
-            // Do not undo the progress of a concurrent round. Also cap the time at the present, in case an earlier
-            // writer's clock was ahead.
+            // Do not undo the progress of a concurrent check. Also cap the time at the present, in case an earlier writer's clock was
+            // ahead.
             document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
             if let Some((census, with_memory)) = &census {
                 document.set_census(*census, with_memory);
@@ -105,7 +106,8 @@ impl Findings {
         failure.map_or(Ok(()), Err)
     }
 
-    /// Checks each watched service. Returns the changes that are not stored yet, and the first failure of a service.
+    /// Checks each service for which findings are enabled. Returns the changes that are not stored yet, and the first error, if the check
+    /// of a service failed.
     async fn inspect(
         &self,
         reader: &ProfileReader,
@@ -141,7 +143,8 @@ impl Findings {
         Ok((changes, failure))
     }
 
-    /// Stores changes that were found after `known` was read, and applies the retention.
+    /// Applies the results of a check to the tenant's stored findings, and drops expired entries. `known` is what was stored when the check
+    /// began.
     pub(crate) async fn commit(
         &self,
         tenant: &TenantId,
@@ -162,7 +165,7 @@ impl Findings {
             Ok(document.trim(oldest_ms))
         };
         let (document, has_expired) = self.store.change(tenant, change).await?;
-        // Older versions of the document still contain the expired entries.
+        // Older stored versions of the tenant's findings still contain the expired entries, so delete them.
         if has_expired {
             self.store.delete_states(tenant, 1).await?;
         }
@@ -171,7 +174,8 @@ impl Findings {
     }
 }
 
-/// Counts the watched services. Also returns the keys of those that can show leaks. Returns `None` if no watched service has profiles.
+/// Counts the services for which findings are enabled. Also returns the hashed names of those whose profiles can show leaks. Returns `None`
+/// if no such service has profiles.
 fn count_services(
     reader: &ProfileReader,
     services: &BTreeMap<String, ServiceInventory>,

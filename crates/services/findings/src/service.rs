@@ -30,13 +30,13 @@ pub type Ownership = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// The dependencies of [`Findings`].
 #[derive(Clone)]
 pub struct FindingsDeps {
-    /// Answers the queries of the watch.
+    /// Runs the profile queries that the checks for findings need.
     pub querier: Arc<dyn ProfileReads>,
     /// The bucket that stores findings and releases.
     pub bucket: Bucket,
-    /// Provides each tenant's switches, version labels, prices and retention.
+    /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
     pub limits: Arc<dyn LimitsSource>,
-    /// Decides which tenants this process watches.
+    /// Decides which tenants this process checks for findings.
     pub owns: Ownership,
     /// The source of time.
     pub clock: SharedClock,
@@ -50,7 +50,7 @@ impl fmt::Debug for FindingsDeps {
     }
 }
 
-/// The routes of findings and releases, and the watch behind them. Cheap to clone.
+/// The findings service: the HTTP routes for findings and releases, and the periodic checks that produce them. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Findings {
     pub(crate) deps: FindingsDeps,
@@ -64,7 +64,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Creates the service. Nothing is watched until you call [`run`](Self::run).
+    /// Creates the service. No periodic checks run until you call [`run`](Self::run).
     pub fn new(config: &FindingsConfig, deps: FindingsDeps) -> Result<Self, FindingsConfigError> {
         Ok(Self {
             interval: config.interval,

@@ -11,9 +11,10 @@ use flamelake_runtime::clock::SharedClock;
 
 use crate::document::FindingsDocument;
 
-/// The folder of the document's versions within a tenant's folder. It is also the top-level prefix of one empty marker
-/// object per tenant that has findings or releases. With the markers, retention finds idle tenants without one request
-/// per tenant.
+/// The name of the folder, within each tenant's folder, that holds the stored versions of its findings.
+///
+/// A top-level folder with the same name has one empty marker object per tenant that has findings or releases. One listing of it finds the
+/// idle tenants whose findings can expire.
 const FOLDER: &str = "findings";
 
 /// The findings and releases of all tenants.
@@ -44,7 +45,8 @@ impl FindingStore {
             let result = change(&mut after);
             async move {
                 let result = result?;
-                // Write the marker before the document, so that retention finds every tenant that has stored entries.
+                // Write the tenant's marker object before its findings. The job that removes expired findings lists these markers, and must
+                // not miss a tenant.
                 if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
                     self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
                 }
@@ -54,8 +56,8 @@ impl FindingStore {
         self.documents.update(tenant, next).await
     }
 
-    /// Deletes all versions of the document except the newest `kept`. Old versions would otherwise retain deleted or
-    /// expired names until the next change.
+    /// Deletes all stored versions of the tenant's findings except the newest `kept`. Old versions would otherwise keep names from deleted
+    /// or expired profiles until the next change.
     pub(crate) async fn delete_states(&self, tenant: &TenantId, kept: usize) -> Result<(), StatusError> {
         let listed = self.bucket().list(&format!("tenants/{tenant}/{FOLDER}/")).await.map_err(to_status)?;
         let mut keys: Vec<String> = listed.into_iter().map(|entry| entry.key).collect();
@@ -92,7 +94,8 @@ impl DerivedData for FindingStore {
         selector: &Selector,
         range: TimeRange,
     ) -> Result<(), StatusError> {
-        // The delete is recorded even if nothing is stored yet, because a check that is under way must discard what it has read.
+        // Record the delete request even if no findings are stored yet. A check that is under way must notice it, and discard what it has
+        // read.
         let erase = |document: &mut FindingsDocument| {
             document.erase(delete_id, selector, range);
             Ok(())

@@ -20,11 +20,11 @@ use crate::service::Findings;
 
 /// A tenant that has sent no profiles for an hour is checked for new ones only this often.
 const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
-/// An idle tenant's document is read this often, because a request to another querier may have changed it.
+/// How often the stored findings of an idle tenant are read again, because a request to another querier may have changed them.
 const RELOAD_EVERY_MS: i64 = 24 * HOUR_MS;
 const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
 
-/// The in-memory state of the watch between rounds. It is only a cache, so losing it is harmless.
+/// What the background task remembers between its periodic checks for findings. It is only a cache, so losing it is harmless.
 #[derive(Debug, Default)]
 pub(crate) struct WatchState {
     tenants: BTreeMap<TenantId, TenantWatchState>,
@@ -38,11 +38,11 @@ struct TenantWatchState {
     /// The number that distinguishes this tenant from removed tenants of the same name. The state is dropped when the
     /// number changes.
     life: u64,
-    /// The start of the time that no round has covered yet.
+    /// The time from which on the tenant's profiles have not been checked yet, in Unix milliseconds.
     unwatched_ms: i64,
     /// When a check last found that the tenant has no new profiles.
     silent_ms: i64,
-    /// When the document was last read. The remaining fields describe it.
+    /// When the tenant's stored findings were last read. The remaining fields describe what was read then.
     loaded_ms: Option<i64>,
     /// Whether a release awaits its verdict, or a finding must be posted to the webhook.
     has_work: bool,
@@ -51,7 +51,7 @@ struct TenantWatchState {
 }
 
 impl Findings {
-    /// Watches the tenants that this process owns, until `stop` is cancelled.
+    /// Periodically checks the tenants that this process is responsible for, until `stop` is cancelled.
     #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let rounds = async {
@@ -63,7 +63,7 @@ impl Findings {
                 if let Err(error) = Box::pin(self.visit_owned_tenants(&mut agenda)).await {
                     info!(%error, "cannot list the tenants to check for findings; will retry");
                 }
-                // Pause for at least a fifth of the interval, even if the round took longer than the interval.
+                // Pause for at least a fifth of the interval, even if checking all tenants took longer than the interval.
                 pause = self
                     .interval
                     .saturating_sub(self.deps.clock.monotonic().saturating_sub(started))
@@ -73,7 +73,7 @@ impl Findings {
         stop.run_until_cancelled(rounds).await;
     }
 
-    /// Visits each tenant that this process owns.
+    /// Runs one periodic check for findings on each tenant that this process is responsible for.
     pub(crate) async fn visit_owned_tenants(&self, agenda: &mut WatchState) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
@@ -123,8 +123,7 @@ impl Findings {
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
         if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
-            // A commit without changes applies the retention. It writes nothing if no entry has expired or been
-            // resolved.
+            // Committing an empty list of changes removes expired findings. It writes nothing if no entry has expired or been resolved.
             let known = self.store.load(tenant).await?;
             let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
             self.note(tenant, notes, &document);
@@ -132,7 +131,7 @@ impl Findings {
         Ok(())
     }
 
-    /// Whether the tenant may have profiles that no round has covered.
+    /// Whether the tenant may have profiles that no periodic check has seen yet.
     async fn has_new_profiles(&self, tenant: &TenantId, notes: &mut TenantWatchState) -> bool {
         let now_ms = self.now_ms();
         if notes.silent_ms - notes.unwatched_ms >= HOUR_MS && (now_ms - notes.silent_ms).abs() < SILENT_EVERY_MS {

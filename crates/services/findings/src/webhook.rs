@@ -21,7 +21,7 @@ use crate::error::FindingsConfigError;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum length of a line in a message. Function names with generic types can be many kilobytes long.
 const LINE_CHARS_MAX: usize = 500;
-/// An open alert expires after this many rounds, but not within an hour, so that it stays open while another querier
+/// An open alert expires after this many check intervals, but no sooner than after an hour. It therefore stays open while another querier
 /// takes over the tenant.
 const ALERT_ROUNDS: u32 = 4;
 
@@ -110,7 +110,7 @@ impl Webhook {
         Ok(self.http.get_or_init(|| client))
     }
 
-    /// Posts the findings in one request to each replica, and returns the best result.
+    /// Posts the findings to each replica of the webhook receiver, in one request per replica. Returns the most successful of the results.
     pub(crate) async fn post(
         &self,
         to: &Destination,
@@ -157,7 +157,7 @@ impl Webhook {
         json!({"text": lines.join("\n"), "mrkdwn": false, "unfurl_links": false, "unfurl_media": false})
     }
 
-    /// The address of a finding's evidence in the web UI.
+    /// Returns the URL at which the web UI shows the profiles behind a finding.
     pub(crate) fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
         let mut link = self.link.clone()?;
         let tenant = tenant.to_string();

@@ -89,7 +89,7 @@ pub(crate) struct VectorSelector {
 /// The `offset` and `@` modifiers, which move the time at which an expression is evaluated.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct TimeModifiers {
-    /// How far to go back, in milliseconds.
+    /// The value of `offset`: how far the evaluation time moves back, in milliseconds.
     pub(crate) offset_ms: Option<i64>,
     pub(crate) at: Option<At>,
 }

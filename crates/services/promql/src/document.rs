@@ -56,7 +56,7 @@ pub fn json_text(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// The `data` object of a response.
+/// The `data` object of a response in the format of Prometheus' HTTP API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Document {
     /// The object as JSON text.

@@ -71,7 +71,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Each series' newest sample within the lookback window, at each step.
+    /// Returns the newest sample of each series at each evaluation time, if it is within the lookback window.
     pub(crate) fn newest(
         &self,
         selector: &VectorSelector,
@@ -165,7 +165,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// Converts a series with one value per step to timestamped samples.
+/// Converts a series with one value per evaluation time to a list of timestamped samples.
 fn points(series: &Series, steps: Steps) -> RangeSeries {
     let points = steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)));
     RangeSeries {

@@ -25,13 +25,13 @@ pub(crate) struct Function {
 /// Selects the implementation of a function.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Body {
-    /// Applied to each value separately.
+    /// A mathematical function, which is applied to each value separately.
     Math(fn(f64) -> f64),
-    /// Applied to each value, read as Unix seconds. Without an argument, it uses the evaluation time.
+    /// A date function, which reads each value as Unix seconds. Without an argument, it uses the evaluation time.
     Calendar(fn(&DateTime<Utc>) -> u32),
-    /// Applied to the samples of each window.
+    /// A function that reduces the samples of each time window to one value, such as `sum_over_time`.
     OverTime(OverTime),
-    /// Applied to the samples of each window that has at least two.
+    /// A function that describes the change within each time window, such as `delta`. It needs at least two samples in the window.
     Trend(Trend),
     QuantileOverTime,
     AbsentOverTime,

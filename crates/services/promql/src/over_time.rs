@@ -2,8 +2,9 @@
 //!
 //! `rate` and `increase` differ from Prometheus, because profiles are not cumulative counters. Each value covers only the duration of its
 //! own profile. The increase is therefore the sum of the window's values, and the rate is that sum divided by the window's length in
-//! seconds. Nothing is extrapolated here. For a rate, a source that knows the time for which each value stands returns the amount of each
-//! window instead of single values.
+//! seconds. Nothing is extrapolated here.
+//!
+//! For `rate`, the storage may know how much time each value covers. It then returns one total per window instead of single values.
 
 use flamelake_model::StatusError;
 
@@ -21,7 +22,8 @@ pub(crate) enum OverTime {
     Present,
     StdDev,
     StdVar,
-    /// The sum of the window. Unlike `Sum`, it is meant only for amounts, not for states.
+    /// The sum of the values in the window. Unlike `Sum`, it is meant only for values that add up, such as CPU time, and not for levels
+    /// such as memory in use.
     Increase,
     /// The sum divided by the window's length in seconds.
     Rate,
@@ -60,7 +62,7 @@ impl OverTime {
 #[derive(Debug)]
 pub(crate) struct Windows {
     pub(crate) series: Vec<RangeSeries>,
-    /// The end of each step's window, or a single end that applies to all steps.
+    /// The end of the window for each evaluation time, or a single end that applies to all of them.
     pub(crate) ends: Steps,
     pub(crate) range_ms: i64,
 }
@@ -105,7 +107,8 @@ impl Windows {
         if self.ends.count == 1 { self.ends.start } else { self.ends.at(step) }
     }
 
-    /// Computes one value per series and step, by calling `of` with the index of the step and the samples in its window.
+    /// Computes one value per series and evaluation time. It calls `of` with the index of the evaluation time and the samples in its
+    /// window.
     pub(crate) fn columns(
         &self,
         steps: Steps,
@@ -148,7 +151,7 @@ impl<'a> Window<'a> {
         Self { points, range_ms, presence: None, from: 0, to: 0 }
     }
 
-    /// Creates a sliding window of `range_ms` over a series, which selects points according to the layout of the series.
+    /// Creates a sliding window of `range_ms` over a series. The series' field `layout` determines which of its points belong to a window.
     pub(crate) fn over(series: &'a RangeSeries, range_ms: i64) -> Self {
         match &series.layout {
             PointLayout::Samples => Self::new(&series.points, range_ms),

@@ -30,7 +30,7 @@ const DEPTH_MAX: usize = 100;
 const NODES_MAX: usize = 2_000;
 /// Maximum number of regular expressions per query. Each one can take megabytes.
 const REGEXES_MAX: usize = 64;
-/// The minimum precedence within the operand of a sign. A sign binds as tightly as multiplication: `-a ^ b` is `-(a ^ b)`, and `-a * b` is
+/// Only operators with at least this precedence belong to the operand of a unary `+` or `-`. So `-a ^ b` is `-(a ^ b)`, and `-a * b` is
 /// `(-a) * b`.
 const SIGN_OPERAND: u8 = 6;
 
@@ -81,7 +81,7 @@ struct Parser<'a> {
 impl<'a> Parser<'a> {
     fn new(text: &'a str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("the query is longer than {TEXT_BYTES_MAX} bytes")));
+            return Err(StatusError::invalid_argument(format!("the query is longer than the limit of {TEXT_BYTES_MAX} bytes: shorten it")));
         }
         let tokens = lex(text)?;
         Ok(Self { text, tokens, next: 0, nesting: 0, nodes: 0, regexes: 0, selectors: 0, subqueries: 0 })

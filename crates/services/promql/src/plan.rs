@@ -23,10 +23,10 @@ pub const LOOKBACK_MS: i64 = 300_000;
 const SUBQUERY_STEP_MS: i64 = 60_000;
 /// Maximum number of steps in a subquery.
 const SUBQUERY_STEPS_MAX: i64 = 110_000;
-/// The minimum number of buckets to aim for. The source reads one extra bucket at the start and discards it, so with very few buckets up to
-/// half of the read would be wasted.
+/// The minimum number of time buckets into which a selector's samples should be summed. The storage reads one extra bucket at the start and
+/// discards it. With very few buckets, up to half of the read would be wasted.
 const BUCKETS_MIN: i64 = 8;
-/// Maximum number of parts into which a bucket is split to reach [`BUCKETS_MIN`].
+/// Maximum number of parts into which a time bucket is split, in order to get [`BUCKETS_MIN`] buckets.
 const BUCKET_PARTS_MAX: i64 = 16;
 
 /// The read plan of a query: the times, windows and labels that each selector and subquery needs.
@@ -42,7 +42,8 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug)]
 pub(crate) struct SelectorPlan {
     pub(crate) selector: VectorSelector,
-    /// The evaluation times, with `offset` and `@` applied. A single time applies to all steps.
+    /// The times at which the selector is evaluated, with `offset` and `@` applied. If there is only one, it is used for every evaluation
+    /// time of the query.
     pub(crate) times: Steps,
     /// The window before each time: the selector reads the samples in `(time - window, time]`.
     pub(crate) window_ms: i64,
@@ -52,7 +53,8 @@ pub(crate) struct SelectorPlan {
     pub(crate) usage: SampleUsage,
 }
 
-/// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the source can determine this.
+/// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the storage that provides the
+/// series can determine this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueKind {
     /// Each value belongs to its own span of time, and values add up.
@@ -61,7 +63,8 @@ pub enum ValueKind {
     State,
 }
 
-/// Records that a PromQL function accepts only one kind of value. The source rejects, omits or warns about series of the other kind.
+/// Records that a PromQL function accepts only amounts (such as CPU time) or only states (such as memory in use). The storage rejects,
+/// omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KindRequirement {
     /// The name of the function.
@@ -73,22 +76,23 @@ pub struct KindRequirement {
 /// What a query does with the samples of a selector.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleUsage {
-    /// Set if the values reach a function that needs a certain kind of value.
+    /// Set if the samples are passed to a function that accepts only amounts (such as CPU time) or only states (such as memory in use).
     pub demand: Option<KindRequirement>,
-    /// Whether the selector is the argument of `rate`, which needs only the amount of each window.
+    /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
     pub in_subquery: bool,
 }
 
 impl SampleUsage {
-    /// Returns the usage of the selectors that are inside the arguments of `call`.
+    /// Returns how the samples of the selectors in the arguments of `call` are used.
     fn within(self, call: &Call) -> Self {
         let own = |value_kind| Some(KindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
-            // These functions return the same kind of value as their argument, so an outer requirement still applies.
+            // These functions turn amounts into amounts and states into states. So if an enclosing function requires one of the two, that
+            // also applies to their argument.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax
@@ -112,7 +116,7 @@ impl SampleUsage {
 pub(crate) struct SubqueryPlan {
     /// The steps at which the inner expression is evaluated.
     pub(crate) inner: Steps,
-    /// The ends of the subquery's windows. A single end applies to all steps.
+    /// The end of the subquery's window for each evaluation time of the outer query, or a single end that applies to all of them.
     pub(crate) ends: Steps,
     pub(crate) range_ms: i64,
 }
@@ -133,7 +137,8 @@ pub enum LabelProjection {
 pub(crate) struct PlanOptions {
     pub(crate) steps: Steps,
     pub(crate) lookback_ms: i64,
-    /// If false, every sample is read with all its labels. The result is the same.
+    /// Whether the storage may add up samples and drop labels in advance. If false, every sample is read with all its labels. The result is
+    /// the same.
     pub(crate) push_down: bool,
 }
 
@@ -186,7 +191,7 @@ impl Planner {
             },
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps, usage),
             Expr::Binary(binary) => {
-                // An operation on two vectors, such as a ratio, need not give the same kind of value as its operands.
+                // An operation on two vectors can change what the values mean. For example, the ratio of two amounts is not an amount.
                 let has_scalar = binary.left.kind() == Kind::Scalar || binary.right.kind() == Kind::Scalar;
                 self.walk(&binary.left, steps, usage.demanding_if(has_scalar))?;
                 self.walk(&binary.right, steps, usage.demanding_if(has_scalar))
@@ -243,14 +248,16 @@ impl Planner {
     fn subquery(&mut self, subquery: &Subquery, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
-        // Subquery steps are multiples of the step since the epoch. Take the first one after the exclusive start of the first window.
+        // A subquery is evaluated at the multiples of its step, counted from the Unix epoch. Start at the first multiple after the first
+        // window's exclusive start.
         let start = ((ends.start - subquery.range_ms).div_euclid(step) + 1) * step;
         if (ends.last() - start) / step > SUBQUERY_STEPS_MAX {
             return Err(StatusError::invalid_argument(format!(
                 "a subquery has more than {SUBQUERY_STEPS_MAX} steps: use a larger step, as in [1d:5m], or a shorter range"
             )));
         }
-        // If no multiple falls within the windows, evaluate one step after them. It is outside every window, so the result is still empty.
+        // If no multiple of the step falls within the windows, evaluate the subquery once after them. That time is outside every window, so
+        // the result is still empty.
         let inner = Steps::new(start, ends.last().max(start), step);
         if let Some(slot) = self.subqueries.get_mut(subquery.id) {
             *slot = Some(SubqueryPlan { inner, ends, range_ms: subquery.range_ms });
@@ -269,7 +276,7 @@ impl Planner {
     }
 }
 
-/// The selector and range of a call such as `rate(x[5m])`, if its function satisfies `is_kind`.
+/// Returns the selector and range of a call such as `rate(x[5m])`, if `is_kind` accepts the called function.
 fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSelector, i64)> {
     match (call.function.body, call.arguments.first()?.without_parens()) {
         (Body::OverTime(what), Expr::Range(selector, range_ms)) if is_kind(what) => Some((selector, *range_ms)),
@@ -277,7 +284,8 @@ fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSele
     }
 }
 
-/// The widest bucket that divides every window. It is split further if there would be fewer than [`BUCKETS_MIN`] buckets.
+/// Returns the width of the time buckets into which samples can be summed, so that every window consists of whole buckets. It is the
+/// largest such width, unless that gives fewer than [`BUCKETS_MIN`] buckets.
 fn bucket_ms(times: Steps, range_ms: i64) -> i64 {
     let width = if times.count == 1 { range_ms } else { common_divisor([times.step, range_ms]) };
     let buckets = (times.last() - times.start + range_ms) / width;

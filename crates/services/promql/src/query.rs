@@ -29,7 +29,7 @@ pub struct QueryRequest {
     pub samples_max: usize,
     /// Maximum length of a `[range]` in milliseconds. 0 = no limit.
     pub range_ms_max: i64,
-    /// If true, the source may add up samples that the query adds up anyway. This changes only the last bits of a result.
+    /// If true, the storage may add up samples in advance if the query adds them up anyway. This changes only floating-point rounding.
     pub push_down: bool,
 }
 

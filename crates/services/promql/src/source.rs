@@ -1,4 +1,4 @@
-//! The interface through which the evaluator loads samples. Selectors that need the same samples share one request to the source.
+//! The interface through which the evaluator loads samples from storage. Selectors that need the same samples share one request.
 
 use async_trait::async_trait;
 use flamelake_model::StatusError;
@@ -19,7 +19,7 @@ pub struct LoadRequest {
     pub after: i64,
     /// End in Unix milliseconds, inclusive.
     pub until: i64,
-    /// Width of the buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
+    /// Width in milliseconds of the time buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
     pub bucket_ms: i64,
     /// The ends of the windows that the query evaluates. The first window starts at `after`.
     pub ends: Steps,

@@ -5,7 +5,8 @@ use flamelake_model::StatusError;
 use crate::over_time::{Windows, sum};
 use crate::values::{Budget, Point, Steps, Vector};
 
-/// `delta` extrapolates to an edge of its window if the nearest sample is less than this many average intervals away.
+/// `delta` extrapolates to the edge of its window only if a sample is near that edge. Near means closer than this many times the average
+/// interval between samples.
 const NEAR_EDGE: f64 = 1.1;
 
 /// A function that needs at least two samples in its window.
@@ -17,12 +18,13 @@ pub(crate) enum Trend {
     LastDelta,
     /// The slope of the regression line, per second.
     Slope,
-    /// The value of the regression line some seconds after the step.
+    /// The value that the regression line predicts for a given number of seconds after the evaluation time.
     Prediction,
 }
 
 impl Trend {
-    /// Computes one value per series and window. `ahead` has the seconds of a prediction, one entry per step.
+    /// Computes one value per series and window. For a prediction, `ahead` has the number of seconds to look ahead, with one entry per
+    /// evaluation time.
     pub(crate) fn evaluate(
         self,
         windows: &Windows,

@@ -1,4 +1,5 @@
-//! The values that the evaluator works on. Each series is a column with one value per step, so all steps are computed at once.
+//! The values that the evaluator works on. Each series has one value per *step* (an evaluation time of the query), so all steps are
+//! computed at once.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -8,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_model::{ErrorCode, Labels, StatusError};
 
-/// The fixed overhead of a series, counted as this many values.
+/// The fixed memory overhead of a series. It counts as this many values against the query's limit on samples.
 const SERIES_COST: usize = 8;
 /// Maximum total size of the labels that a query may create.
 const LABEL_BYTES_MAX: usize = 256 << 20;
@@ -16,21 +17,21 @@ const LABEL_BYTES_MAX: usize = 256 << 20;
 /// The evaluation times `start`, `start + step` and so on, in milliseconds. There is at least one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Steps {
-    /// The first step in Unix milliseconds.
+    /// The first evaluation time in Unix milliseconds.
     pub start: i64,
-    /// The distance between steps in milliseconds; at least 1.
+    /// The interval between evaluation times in milliseconds; at least 1.
     pub step: i64,
-    /// Number of steps.
+    /// Number of evaluation times.
     pub count: usize,
 }
 
 impl Steps {
-    /// A single step, as in an instant query.
+    /// Creates a single evaluation time, as for an instant query. `at` is in Unix milliseconds.
     pub fn once(at: i64) -> Self {
         Self { start: at, step: 1, count: 1 }
     }
 
-    /// The steps from `start` up to and including `end`.
+    /// Creates evaluation times that are `step` milliseconds apart, from `start` up to and including `end`.
     pub fn new(start: i64, end: i64, step: i64) -> Self {
         let count = usize::try_from((end - start) / step.max(1)).unwrap_or_default() + 1;
         Self { start, step: step.max(1), count }
@@ -40,32 +41,32 @@ impl Steps {
         self.start + index as i64 * self.step
     }
 
-    /// The last step.
+    /// Returns the last evaluation time in Unix milliseconds.
     pub fn last(&self) -> i64 {
         self.at(self.count - 1)
     }
 
-    /// Iterates over the times of all steps.
+    /// Iterates over all evaluation times, in Unix milliseconds.
     pub fn iter(self) -> impl Iterator<Item = i64> {
         (0..self.count).map(move |index| self.at(index))
     }
 
-    /// Moves all steps back by `ms`.
+    /// Moves all evaluation times back by `ms` milliseconds.
     pub(crate) fn shift_back(self, ms: i64) -> Self {
         Self { start: self.start - ms, ..self }
     }
 }
 
-/// The result of an expression at all steps.
+/// The result of an expression at all evaluation times of the query.
 #[derive(Debug)]
 pub(crate) enum Value {
-    /// One number per step.
+    /// One number per evaluation time.
     Scalar(Vec<f64>),
     Vector(Vector),
     Text(String),
 }
 
-/// A series with an optional value for each step.
+/// A series with an optional value for each evaluation time.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Series {
     pub(crate) name: Option<Arc<str>>,
@@ -74,8 +75,8 @@ pub(crate) struct Series {
     pub(crate) values: Vec<Option<f64>>,
 }
 
-/// A set of series, with their charge against the query's budget. Each series has at least one value, and no two have the same name and
-/// labels.
+/// A set of series, with the memory that is reserved for them in the query's budget. Each series has at least one value, and no two have
+/// the same name and labels.
 #[derive(Debug)]
 pub(crate) struct Vector {
     pub(crate) series: Vec<Series>,
@@ -94,31 +95,33 @@ pub struct RangeSeries {
     pub labels: Labels,
     /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[Point]>,
-    /// How the evaluator must select the points of a window.
+    /// How the evaluator decides which of the points belong to a time window, such as the 5 minutes of `x[5m]`.
     pub layout: PointLayout,
 }
 
-/// How the points of a [`RangeSeries`] make up a window.
+/// Which points of a [`RangeSeries`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum PointLayout {
     /// A window has the points in `(end - range, end]`.
     #[default]
     Samples,
-    /// Like `Samples`, but the source has filled gaps with zeros. The [`Presence`] says in which windows the series exists.
+    /// Like `Samples`, but the storage has filled gaps with zeros. The [`Presence`] says in which time windows the series counts as
+    /// existing.
     Filled(Presence),
-    /// Each point is the amount of the whole window that ends at its time. A source may return this only for
+    /// Each point is already the total of the whole window that ends at its time. The storage may return this only for
     /// [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
     WindowAmounts,
 }
 
-/// The windows in which a series with filled gaps exists. This depends only on the content of each window, so that instant and range queries
-/// agree.
+/// Determines in which time windows a series counts as existing, after its gaps were filled with zeros. This depends only on the content of
+/// each window, so that instant and range queries agree.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Presence {
-    /// The times of the samples that were not filled in, ascending. The series exists in each window that has one of them.
+    /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
+    /// of these times.
     pub observed: Arc<[i64]>,
-    /// If set, the series also exists in every window that contains none of these times, which are sorted. This represents a series of
-    /// zeros that appears only while its process has no other samples.
+    /// If set, the series also exists in every window that contains none of these sorted times. This is used for a series of zeros that
+    /// should appear only while its process has no other samples.
     pub unless: Option<Arc<[i64]>>,
 }
 
@@ -230,7 +233,7 @@ pub(crate) struct Budget {
     stop: Arc<AtomicBool>,
 }
 
-/// A reservation in a budget, which is released on drop.
+/// An amount of memory, counted in values, that is reserved in a query's budget. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct Charge {
     amount: usize,
@@ -244,7 +247,7 @@ impl Drop for Charge {
 }
 
 impl Charge {
-    /// Takes over the reservation of another charge, so that both are released together.
+    /// Takes over the memory that `other` has reserved, so that both reservations are released together.
     fn join(&mut self, mut other: Self) {
         self.amount += std::mem::take(&mut other.amount);
     }

@@ -31,7 +31,8 @@ flamelake_config::section! {
         "recording-rules.interval" => pub interval: Duration = Duration::from_secs(60),
         /// How long to wait after the end of a window before evaluating it. Profiles that arrive later are not counted.
         "recording-rules.delay" => pub delay: Duration = Duration::from_secs(60),
-        /// How old a window may be to be evaluated after downtime. Older windows are skipped.
+        /// Maximum age of a missed window (one `recording-rules.interval`) that is still evaluated after downtime. Older windows are
+        /// skipped.
         "recording-rules.catch-up" => pub catch_up: Duration = Duration::from_secs(3600),
         /// Maximum number of series per rule and window. A rule with more series fails.
         "recording-rules.max-series-per-rule" => pub series_max: usize = 1000,

@@ -1,4 +1,4 @@
-//! Evaluates all rules of a tenant for one window.
+//! Evaluates all recording rules of a tenant for one window, the time interval for which each rule produces one value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::window::{RuleOutcome, Series, Window, WindowSpan};
 
 /// The number of a tenant's rules that are evaluated concurrently.
 const RULES_AT_ONCE: usize = 4;
-/// After this many attempts at a window, a failing rule is skipped if other rules succeed.
+/// After this many attempts to evaluate one time window, a rule that keeps failing is skipped, provided that other rules succeed.
 const ATTEMPTS_MAX: u32 = 5;
 
 /// Evaluates rules by querying profiles.
@@ -37,8 +37,8 @@ impl fmt::Debug for Evaluator {
     }
 }
 
-/// The number of attempts at the current window, and the rules that were skipped in the previous window after repeated
-/// failures. If those rules fail again, they are skipped without retries.
+/// Tracks failed evaluations: the number of attempts at the current time window, and the rules that were skipped in the previous one. If
+/// those rules fail again, they are skipped without retries.
 #[derive(Debug, Default)]
 pub(crate) struct RetryState {
     attempts: u32,
@@ -149,8 +149,8 @@ impl Evaluator {
                     "the recording rule's result is incomplete, because this data cannot be read: {left_out}"
                 )));
             }
-            // Earlier attempts have already waited for unreachable cluster members. Damaged data will not come back, so
-            // use the partial result.
+            // Accept the partial result. Earlier attempts have already waited for unreachable cluster members, and waiting does not help
+            // with damaged data.
             tracing::warn!(%tenant, rule = rule.id, left_out, "a recording rule uses an incomplete result, because some data still cannot be read after retries");
         }
         Ok(value)

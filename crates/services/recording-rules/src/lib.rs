@@ -46,11 +46,11 @@ const INTERVAL_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Decides whether this process evaluates a tenant's rules. If two processes both own a tenant, work is duplicated but the values stay
 /// correct.
 pub trait RuleOwnership: fmt::Debug + Send + Sync {
-    /// Whether this process owns the tenant now. Called before each window.
+    /// Whether this process should evaluate the tenant's rules now. It is called before each time window is evaluated.
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The ownership for a single process, which evaluates the rules of all tenants.
+/// The implementation for a single server, which evaluates the rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnsAllRules;
 
@@ -153,8 +153,8 @@ impl RecordingRules {
         Ok(Self { store, limits, clock, ruler })
     }
 
-    /// Evaluates the rules of the tenants that this process owns, until `stop` is cancelled. The next owner completes any unfinished
-    /// window.
+    /// Evaluates the rules of the tenants that this process is responsible for, until `stop` is cancelled. If a time window is unfinished
+    /// then, the process that takes over the tenant completes it.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             stop.run_until_cancelled(self.ruler.run()).await;

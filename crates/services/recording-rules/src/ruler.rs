@@ -1,5 +1,7 @@
-//! Schedules the evaluation of rules. Each tenant that this process owns has a task that evaluates its windows in order, and stores each
-//! window before sending it. Empty windows are not stored, and [`silence`] skips the windows of a tenant without profiles.
+//! Schedules the evaluation of recording rules. A *window* is the time interval for which each rule produces one value.
+//!
+//! Each tenant that this process is responsible for has a task that evaluates its windows in order. The task stores each window's results
+//! before sending them. Empty windows are not stored, and [`silence`] skips the windows of a tenant without profiles.
 
 mod silence;
 
@@ -30,12 +32,12 @@ use crate::{RecordingRulesDeps, RuleOwnership};
 
 /// The number of windows that are evaluated concurrently, across all tenants.
 const WINDOWS_AT_ONCE: usize = 8;
-/// A rule gets half of the interval to evaluate a window, but at least this long.
+/// The timeout for evaluating one rule is half of `recording-rules.interval`, but at least this long.
 const EVALUATE_WITHIN_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Listing all tenants is expensive. If a listing is the same as the one before, the next searches for tenants with rules reuse it this
-/// many times.
+/// Listing all tenants is expensive. If two listings in a row are equal, the result is reused for this many further searches for tenants
+/// with rules.
 const LISTING_REUSES: u32 = 3;
 
 /// The last listing of all tenants that have data.
@@ -58,7 +60,7 @@ pub(crate) struct Ruler {
     schedule: Schedule,
     interval: Duration,
     turns: Semaphore,
-    /// For each tenant, the end time of the oldest window that has not been sent. It may be in the future.
+    /// For each tenant, the end of the oldest time window whose results have not been sent, in Unix milliseconds. It may be in the future.
     unsent: Mutex<HashMap<TenantId, i64>>,
 }
 
@@ -66,14 +68,14 @@ pub(crate) struct Ruler {
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
     place: StateId,
-    /// The end of the newest completed window, or `None` if the tenant has no window yet. Empty windows are not stored,
-    /// so this time can be later than the stored window that the other fields describe.
+    /// The end of the newest completed time window, or `None` if the tenant has none yet. The other fields describe the newest stored
+    /// window. That can be an earlier one, because empty windows are not stored.
     end_ms: Option<i64>,
     start_ms: i64,
     /// The ids of the rules that have an outcome in the window.
     rules: BTreeSet<String>,
     open_series: Arc<OpenSeries>,
-    /// Whether later windows may have been evaluated without being stored, by a process that found them empty.
+    /// Whether `end_ms` may be outdated. A process may have evaluated later time windows and not stored them, because they were empty.
     may_be_behind: bool,
 }
 
@@ -84,7 +86,8 @@ impl DeliveredWindow {
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
     }
 
-    /// Whether the stored window contains exactly those rules from the configuration that are in `ids`.
+    /// Whether the stored time window and `ids` have the same rules from the configuration. Rules that were created through the API are
+    /// ignored.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
         let stored = self.rules.iter().map(String::as_str).filter(|id| is_static_id(id));
         ids.filter(|id| is_static_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
@@ -100,7 +103,7 @@ struct Progress {
     /// When this process first saw each rule from the configuration, in Unix milliseconds.
     first_seen: HashMap<String, i64>,
     known_rules: Option<CachedRules>,
-    /// Set if the newest window was empty, so that further empty windows can be skipped cheaply.
+    /// Set if the newest time window had no results, so that further empty windows can be skipped cheaply.
     silence: Option<Silence>,
 }
 
@@ -192,7 +195,7 @@ impl Ruler {
         let mut progress = Progress::default();
         let lives = self.limits.lives();
         let life = lives.number(&tenant);
-        // If the tenant is removed, its progress must not carry over to a new tenant of the same name. So the task ends.
+        // End the task if the tenant is removed, so that its progress does not carry over to a new tenant of the same name.
         while self.ownership.owns(&tenant) && lives.number(&tenant) == life {
             let pause = match self.step(&tenant, &mut progress).await {
                 Ok(pause) => {
@@ -213,7 +216,7 @@ impl Ruler {
         self.unsent.lock().remove(&tenant);
     }
 
-    /// Evaluates, stores and sends the next window if it is due. Returns how long to wait before the next step.
+    /// Evaluates the next time window if it is due, and stores and sends the results. Returns how long to wait before the next call.
     async fn step(&self, tenant: &TenantId, progress: &mut Progress) -> Result<Duration, StepError> {
         let delivered = match progress.delivered.clone() {
             Some(delivered) => delivered,
@@ -230,7 +233,7 @@ impl Ruler {
         });
         let Some(created_at_ms) = rules.values().map(|rule| rule.created_at_ms).min().or(to_end) else {
             self.unsent.lock().remove(tenant);
-            // A tenant without rules has only empty windows up to now.
+            // A tenant without rules has nothing to evaluate, so treat all time windows up to now as completed.
             let end_ms = self.schedule.newest_due_ms(self.now_ms()).max(delivered.end_ms.unwrap_or(i64::MIN));
             progress.silence = Some(Silence::since(end_ms, &[]));
             return Ok(self.interval);
@@ -256,8 +259,8 @@ impl Ruler {
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
-        // After a restart, a rule from the configuration catches up from the newest stored window that names it. So if
-        // these rules have changed, the window is stored even if it is empty.
+        // An empty time window is normally not stored. Store it if the rules from the configuration have changed. After a restart, such a
+        // rule catches up only if the newest stored window lists it.
         let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
         if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);
@@ -266,9 +269,11 @@ impl Ruler {
             progress.silence = silence;
             return Ok(Duration::ZERO);
         }
-        // From here on, this or another process may have stored the window. After an error, reload the newest one from the bucket.
+        // From here on, this or another process may have stored the window's results. Forget the cached state, so that after an error the
+        // newest results are reloaded from the bucket.
         progress.delivered = None;
-        // Only one process can store the next window, and it is stored before it is sent. So every delivery of it has the same values.
+        // Only one process can store the results of the next time window, and they are stored before they are sent. So even if they are
+        // sent twice, the values are the same.
         let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
             info!(%tenant, "another process has already stored this window of recording rules; using its result");
             return Ok(Duration::ZERO);
@@ -286,8 +291,8 @@ impl Ruler {
         wait.clamp(Duration::from_millis(1), self.interval)
     }
 
-    /// Loads the stored rules and adds those from the configuration. The latter have no creation time: they count from the newest window if
-    /// they appear in it, and otherwise from when they were first seen.
+    /// Loads the stored rules, and adds the rules from the configuration, which have no creation time. If the newest stored time window
+    /// lists such a rule, the rule applies from that window's start. Otherwise it applies from when this process first saw it.
     async fn rules(
         &self,
         tenant: &TenantId,

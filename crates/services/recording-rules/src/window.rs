@@ -1,4 +1,4 @@
-//! Evaluation windows: their schedule and their results.
+//! The schedule and the results of windows. A window is the time interval for which each recording rule produces one value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,19 +18,20 @@ pub(crate) type Labels = BTreeMap<String, String>;
 /// The series that have not been marked as stale, each with the id of the rule that writes it.
 pub(crate) type OpenSeries = BTreeMap<Labels, String>;
 
-/// The result of one window, in its stored form.
+/// The results of all of a tenant's rules for one time window, in their stored form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Window {
     pub(crate) start_ms: i64,
     pub(crate) end_ms: i64,
     pub(crate) rules: Vec<RuleOutcome>,
-    /// The series that had a value before and end with this window.
+    /// The series that had a value before but have none in this time window. Prometheus gets a stale marker for each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) ended: Vec<Labels>,
 }
 
 impl Window {
-    /// Determines which of the open series `before` have ended. The series of a failed rule stay open, because the rule may work again.
+    /// Determines which series must be marked as stale: those in `before` that have no value in this time window. The series of a failed
+    /// rule are not marked, because the rule may work again.
     pub(crate) fn end_missing_series(mut self, before: &OpenSeries) -> Self {
         let present: BTreeSet<&Labels> =
             self.rules.iter().flat_map(|outcome| &outcome.series).map(|series| &series.labels).collect();
@@ -68,7 +69,7 @@ pub(crate) struct RuleOutcome {
     /// The reason, if the rule failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failed: Option<String>,
-    /// If the rule failed, the series that had a value before and stay open.
+    /// If the rule failed, its series that had a value before. They are not marked as stale, because the rule may work again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) waiting: Vec<Labels>,
 }
@@ -91,7 +92,8 @@ pub(crate) struct Schedule {
 /// The next action for a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextStep {
-    /// Evaluate this window. The `skipped_ms` before it are too old to catch up on.
+    /// Evaluate the time window `span` now. The `skipped_ms` milliseconds before it are skipped, because they are older than
+    /// `recording-rules.catch-up`.
     Due { span: WindowSpan, skipped_ms: i64 },
     /// Wait until the Unix time `ms`, when the window that ends at `end_ms` is due.
     At { ms: i64, end_ms: i64 },
@@ -103,8 +105,8 @@ impl Schedule {
         Self { interval_ms: ms(interval).max(1), delay_ms: ms(delay), catch_up_ms: ms(catch_up) }
     }
 
-    /// Returns the next step after the window that ended at `last_end_ms`. `created_at_ms` is the creation time of the
-    /// oldest rule.
+    /// Returns what to do after the time window that ended at `last_end_ms`: evaluate another one, or wait. `created_at_ms` is the creation
+    /// time of the oldest rule.
     pub(crate) fn next(&self, last_end_ms: Option<i64>, created_at_ms: i64, now_ms: i64) -> NextStep {
         let first = self.floor(created_at_ms);
         let wanted = last_end_ms.unwrap_or(first).max(first);

@@ -286,7 +286,8 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
 fn to_client_error(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> StatusError {
     let message = serde_json::from_slice::<ErrorResponse>(body).unwrap_or_default().message;
     let message = truncate(&message);
-    // The secondary rate limit can be recognised only by its message: the header counts the primary limit, and `retry-after` may be absent.
+    // GitHub's secondary rate limit can be recognised only by its message. The header `x-ratelimit-remaining` counts only the primary
+    // limit, and `retry-after` may be absent.
     let is_used_up = headers.get("x-ratelimit-remaining").is_some_and(|left| left == "0")
         || headers.contains_key(header::RETRY_AFTER)
         || message.to_ascii_lowercase().contains("rate limit");

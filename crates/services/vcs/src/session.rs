@@ -82,7 +82,7 @@ pub(crate) fn from_headers(headers: &HeaderMap) -> Result<&str, StatusError> {
     })
 }
 
-/// Formats the cookie so that a script can set it. [`set_cookie`] builds the one that the server sets.
+/// Formats the session cookie as text that a browser script can set. [`set_cookie`] builds the header with which the server sets it.
 pub(crate) fn cookie(sealed: &str, seconds: Option<i64>) -> String {
     let age = seconds.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
     format!("{COOKIE}={sealed}; Path=/; SameSite=Lax{age}")
@@ -92,7 +92,7 @@ pub(crate) fn cookie(sealed: &str, seconds: Option<i64>) -> String {
 pub(crate) fn set_cookie(cookie: &str, is_https: bool) -> Result<HeaderMap, StatusError> {
     let secure = if is_https { "; Secure" } else { "" };
     let mut value = HeaderValue::try_from(format!("{cookie}; HttpOnly{secure}"))
-        .map_err(|_| StatusError::internal("internal error: the cookie is not a valid header"))?;
+        .map_err(|_| StatusError::internal("internal error: the GitHub session cookie is not a valid header value; please report this"))?;
     value.set_sensitive(true);
     Ok(HeaderMap::from_iter([(header::SET_COOKIE, value)]))
 }

@@ -34,7 +34,7 @@ pub(crate) struct FileRequest {
 pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLocation>, StatusError> {
     let local = path(&requested.local_path)?;
     if local.is_empty() {
-        return Err(StatusError::invalid_argument("localPath is empty"));
+        return Err(StatusError::invalid_argument("localPath is empty: set it to the path of the source file in the profile"));
     }
     if let Some(location) = standard_library(&local).or_else(|| module(&local)) {
         return Ok(vec![location]);
@@ -54,7 +54,7 @@ pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLoc
         locations.push(own(rest));
     }
     locations.push(own(&local));
-    // A build in a clone writes absolute paths, with a folder that is named after the repository.
+    // A build in a Git clone records absolute paths, in which one folder is named after the repository.
     if requested.local_path.starts_with('/')
         && let Some(at) = local.iter().rposition(|part| part == name)
     {
@@ -76,7 +76,7 @@ fn standard_library(local: &[String]) -> Option<FileLocation> {
         "$GOROOT" => None,
         "go" if matches!(before, Some("local" | "lib")) => None,
         root => Some(match root.strip_prefix("toolchain@v0.0.1-go") {
-            // For example, `1.22.3.linux-amd64`.
+            // Drop the platform from a version such as `1.22.3.linux-amd64`.
             Some(tail) => tail.rsplit_once('.').map_or(tail, |(version, _)| version),
             None => root.strip_prefix("go-").or_else(|| root.strip_prefix("go")).filter(|_| before == Some("lib"))?,
         }),
@@ -100,7 +100,8 @@ fn module(local: &[String]) -> Option<FileLocation> {
         ("golang.org", [x, name, ..]) if x == "x" => Repository::new("golang", name)?,
         _ => return None,
     };
-    // The tags of a module in a subfolder start with that folder. A major version suffix such as `v2` is not treated as a folder.
+    // If a Go module is in a subfolder of its repository, its Git tags start with that folder. A major version suffix such as `v2` is not
+    // treated as a folder.
     let is_major = |part: &&String| part.strip_prefix('v').is_some_and(|digits| digits.parse::<u32>().is_ok());
     let folder: Vec<String> = module[2..].iter().filter(|part| !is_major(part)).cloned().collect();
     let version = crate::repository::reference(version.trim_end_matches("+incompatible")).ok()?;

@@ -85,8 +85,8 @@ impl LogRange {
         if !self.overlaps(hole) {
             return vec![self];
         }
-        // A range is a rectangle of segments and times. Up to four parts remain: the segments before and after the hole, and, for the
-        // common segments, the times before and after it.
+        // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `hole` leaves up to four parts.
+        // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: hole.from.max(self.from), to: hole.to.min(self.to), ..self.clone() };
         let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| Period { last_ns, ..Period::ALWAYS });
         let later = hole.period.last_ns.checked_add(1).map(|first_ns| Period { first_ns, ..Period::ALWAYS });
@@ -95,8 +95,8 @@ impl LogRange {
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
     }
 
-    /// Merges adjacent or overlapping ranges: first those with the same segments whose periods touch, then those with the same period
-    /// whose segments touch.
+    /// Merges adjacent or overlapping ranges. It first merges ranges with the same log segments whose time periods touch. It then merges
+    /// ranges with the same time period whose segments touch.
     pub fn join(mut ranges: Vec<Self>) -> Vec<Self> {
         ranges.sort_by(|a, b| (&a.log, a.from, a.to, a.period).cmp(&(&b.log, b.from, b.to, b.period)));
         ranges.dedup_by(|next, last| {
@@ -119,8 +119,8 @@ impl LogRange {
     }
 }
 
-/// The ranges of write-ahead logs that a block covers. Clones share one allocation, which saves memory because all
-/// shards of a time window have the same ranges.
+/// The ranges of write-ahead logs that a block covers. Clones share one allocation. That saves memory, because a time window that is split
+/// by service into several blocks (shards) has the same ranges in each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRanges(Arc<[LogRange]>);
 

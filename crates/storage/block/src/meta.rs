@@ -17,7 +17,7 @@ use crate::summary::{NameFilter, Summary};
 
 /// The first version of the block format, which every release can read. Ingesters write blocks in this version.
 pub const VERSION: u32 = 1;
-/// The version of the block format that introduced shards.
+/// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
 pub const VERSION_SHARDS: u32 = 2;
 /// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`Period`].
 pub const VERSION_PERIODS: u32 = 3;
@@ -58,7 +58,7 @@ pub struct RowRange {
     pub count: u64,
 }
 
-/// The rows that belong to one partition, for each table.
+/// For each table of a block, the range of rows that belong to one partition (the data of one service).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "names are those of the tables")]
 pub struct PartitionTables {
@@ -79,11 +79,12 @@ pub struct PartitionTables {
     pub service_rollups: RowRange,
     #[serde(default, skip_serializing_if = "RowRange::is_empty")]
     pub service_samples: RowRange,
-    /// The number of rows in each section of `pushes`.
+    /// The number of rows in each section of the table `pushes`. A section holds one kind of precomputed profile totals at one time
+    /// resolution.
     #[serde(default, skip_serializing_if = "is_default")]
     pub push_sections: [u32; 8],
-    /// The length of the shortest rollups in the table `service_rollups`, in seconds. It is 0 if the partition has no
-    /// such rollups.
+    /// The time interval of the shortest rollups (precomputed sums of samples) in the table `service_rollups`, in seconds. It is 0 if the
+    /// partition has no such rollups.
     #[serde(default, skip_serializing_if = "is_default")]
     pub service_step_s: u32,
 }
@@ -159,14 +160,14 @@ pub struct BlockMeta {
     pub max_time_ns: i64,
     /// Total size of the block's Parquet files in bytes.
     pub bytes: u64,
-    /// Compaction level. 0 means that an ingester wrote the block from its head.
+    /// Compaction level. 0 means that an ingester wrote the block from the rows in its memory.
     pub level: u32,
     /// The ranges of write-ahead logs that the block covers. They are used to rebuild the catalog.
     pub log_ranges: LogRanges,
     /// The subset of the tenant's services whose rows the block holds.
     #[serde(default, skip_serializing_if = "Shard::is_whole")]
     pub shard: Shard,
-    /// Whether the rows of the source blocks were divided between this block and other blocks, by shard or by time.
+    /// Whether the merge that produced this block divided its input rows among several blocks, by service or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
     /// Whether the block has the precomputed [sums](crate::sums) for every partition that is large enough to benefit.
@@ -293,7 +294,8 @@ impl BlockMeta {
             && !self.hourly_labels.iter().flatten().any(|kept| kept == name)
     }
 
-    /// Like [`may_lack_label`](Self::may_lack_label), but false for a matcher that accepts every value.
+    /// Like [`may_lack_label`](Self::may_lack_label) for the label that `matcher` tests. It is false if the matcher accepts every value,
+    /// because a dropped label then makes no difference.
     pub fn may_lack_label_of(&self, matcher: &Matcher) -> bool {
         self.may_lack_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }

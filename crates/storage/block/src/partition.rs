@@ -47,7 +47,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
     }
 }
 
-/// Returns the initial value of [`PartitionStream::used_stacks`], with no stack marked.
+/// Returns the initial value of [`PartitionStream::used_stacks`], which is `false` for every stack.
 pub fn unmarked_stacks(symbols: &dyn SymbolSource) -> Vec<bool> {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }

@@ -43,7 +43,8 @@ use crate::sums::PushRow;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
-/// Maximum memory that one reader uses to cache the decoded samples of complete profile types, over all partitions.
+/// Maximum memory that one reader uses to cache decoded samples, over all partitions. This cache holds either all samples of a profile type
+/// in a partition, or none of them.
 const KEPT_SAMPLE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum number of uncached samples that are decoded at once.
 const BATCH_SAMPLES_MAX: u64 = 1024 * 1024;
@@ -106,7 +107,8 @@ pub struct BlockReader {
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
     /// The cached data of each partition, indexed by the partition's number.
     partitions: Vec<PartitionCache>,
-    /// Memory of all cached data except `pieces`. `kept_sample_bytes` is the part of this memory that holds samples.
+    /// The memory of all cached data in bytes, except for the cache `pieces`. `kept_sample_bytes` is the part of this memory that holds
+    /// samples.
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
@@ -125,11 +127,11 @@ struct PartitionCache {
     locations: OnceCell<Arc<BlockSymbols>>,
     samples: SampleCache,
     rollups: OnceCell<Rollups>,
-    /// The cached stacks and values of the partition's rollups.
+    /// The cached stacks and values of the partition's rollups (precomputed sums of samples over time).
     sums: SampleCache,
     service_rollups: OnceCell<Rollups>,
-    /// The cached rows of the table `pushes`, one entry per section. The array is allocated lazily, because most
-    /// partitions of a large block do not need it.
+    /// The cached rows of the table `pushes` (precomputed totals of profiles), with one entry for each of its eight sections. The array is
+    /// allocated lazily, because most partitions of a large block do not need it.
     pushes: OnceLock<Box<[PushSection; 8]>>,
 }
 
@@ -180,9 +182,9 @@ impl BlockReader {
         })
     }
 
-    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries. Up to three
-    /// quarters hold all samples of some profile types. The rest holds the individual profiles and rollups that
-    /// [`summed`](Self::summed) has read most recently.
+    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries. Up to three quarters hold all samples
+    /// of some profile types. The rest holds the individual profiles and precomputed sums that [`summed`](Self::summed) has read most
+    /// recently.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
@@ -298,7 +300,8 @@ impl BlockReader {
         symbols::each_function(&columns, sink)
     }
 
-    /// Returns the memory of the cached data, which changes as the reader is used. A cache of readers uses it as the weight.
+    /// Returns the memory of the cached data in bytes, which changes as the reader is used. A cache of readers uses it as the size of this
+    /// entry.
     pub fn memory_bytes(&self) -> usize {
         self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes()
     }
@@ -506,8 +509,8 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads the samples of a batch of pieces, passes them to `sink`, and returns them. With an `index`, the values are
-    /// multiplied by the scale of their series.
+    /// Reads the samples of a batch, passes them to `sink`, and returns them. Each piece of the batch is a sequence of profiles of one
+    /// series. With an `index`, the stored values are multiplied by the scale factor of their series.
     async fn read_batch(
         &self,
         part: u16,

@@ -8,7 +8,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The services whose hash begins with the `bits` binary digits of `index`. The default is the shard of all services.
+/// A subset of a tenant's services: those whose name hash begins with a given prefix. The prefix is the number `index`, written with `bits`
+/// binary digits. The default is the shard of all services.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "StoredShard")]
 pub struct Shard {
@@ -78,11 +79,12 @@ impl Shard {
         (1..=self.bits).map(move |up| Self { bits: self.bits - up, index: self.index >> up })
     }
 
-    /// Splits the shard into `2^more` smaller shards, or into as many as [`BITS_MAX`](Self::BITS_MAX) allows. They are
-    /// in ascending order.
-    pub fn split(self, more: u8) -> impl Iterator<Item = Self> {
-        let more = more.min(Self::BITS_MAX - self.bits);
-        (0..1_u32 << more).map(move |low| Self { bits: self.bits + more, index: self.index << more | low })
+    /// Splits the shard into `2^extra_bits` smaller shards, or into as many as [`BITS_MAX`](Self::BITS_MAX) allows. They are in ascending
+    /// order.
+    pub fn split(self, extra_bits: u8) -> impl Iterator<Item = Self> {
+        let extra_bits = extra_bits.min(Self::BITS_MAX - self.bits);
+        (0..1_u32 << extra_bits)
+            .map(move |low| Self { bits: self.bits + extra_bits, index: self.index << extra_bits | low })
     }
 
     /// Returns the shards that together cover this shard except for `part`. This shard must contain `part`.

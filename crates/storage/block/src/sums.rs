@@ -14,24 +14,26 @@ use crate::meta::PartitionMeta;
 /// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
 /// without them.
 pub const PROFILES_MIN: u64 = 1000;
-/// Minimum length of a time range for which the sums of pools are used. A rate that is computed from a pool can be off
-/// by one push interval, which matters in short ranges.
+/// Minimum length of a query's time range for using the sums of pools (groups of processes whose profiles were added up). A rate from such
+/// a sum can be off by one push interval, which matters in short ranges.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
-/// Which series a section of the table `pushes` describes.
+/// The kind of rows in one section of the table `pushes`, which holds precomputed totals of profiles. A *pool* is a group of continuously
+/// profiled processes whose totals were added up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushSectionKind {
-    /// Each row assigns a series to its pool: `total` is the pool's first series, and `duration_ns` its weight.
+    /// Each row assigns a series to its pool (a group of processes that were added up). The field `total` holds the pool's first series.
+    /// The field `duration_ns` holds the pool's weight, which is elapsed time divided by profiled time.
     Members,
-    /// The rows are the sums of pools. A pool is identified by its first series.
+    /// Each row has the totals of a whole pool (a group of processes that were added up). A pool is identified by its first series.
     Pools,
-    /// The rows are the sums of individual series that do not belong to a pool.
+    /// Each row has the totals of one series that does not belong to a pool (a group of processes that were added up).
     Unpooled,
-    /// The rows are the sums of individual series that belong to a pool.
+    /// Each row has the totals of one series that also belongs to a pool (a group of processes that were added up).
     Pooled,
 }
 
-/// A section of the table `pushes`: which series it describes, and its step in milliseconds.
+/// Identifies a section of the table `pushes`: its kind of rows, and the time interval that they sum up, in milliseconds.
 pub type Section = (PushSectionKind, i64);
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
@@ -46,13 +48,13 @@ pub(crate) const SECTIONS: [Section; 8] = [
     (PushSectionKind::Pooled, 5 * MINUTE_MS),
 ];
 
-/// A row of the table `pushes`, which summarises consecutive profiles of one series within one time step.
+/// A row of the table `pushes`. It summarises consecutive profiles of one series within one fixed time interval, such as an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct PushRow {
     /// Index of the series in its partition.
     pub series: u32,
-    /// The series in which the pushes are counted. If one push was split into several series of the same profile type,
-    /// this is the first of those series.
+    /// The series that counts these pushes, so that each push is counted once. If one push was split into several series of the same
+    /// profile type, this is the first of those series.
     pub owner: u32,
     /// The number, times and durations of the summarised profiles.
     pub summary: PushSummary,
@@ -67,29 +69,33 @@ pub struct TimeCells {
     pub from_ms: i64,
     /// End of the range in Unix milliseconds, inclusive.
     pub to_ms: i64,
-    /// The length of a cell, at least 1. With `i64::MAX`, the whole range is one cell.
+    /// The length in milliseconds of a cell, the time interval for which the query returns one value. At least 1. With `i64::MAX`, the
+    /// whole range is one cell.
     pub cell_ms: i64,
 }
 
-/// The kind of precomputed sums that can answer a query, with the query's time cells.
+/// The kind of precomputed sums that can answer a query. Each variant has the query's time range, divided into one interval per returned
+/// value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UsableSums {
-    /// The summarised pushes of each individual series.
+    /// The number, duration and total value of the profiles of each individual series.
     Pushes(TimeCells),
-    /// Like `Pushes`, but the series of a pool are read as one sum.
+    /// Like `Pushes`, but the series of a pool (a group of continuously profiled processes) are read as one sum.
     Pools(TimeCells),
     /// The values per stack, summed over all series of a service.
     Stacks(TimeCells),
 }
 
-/// Says which pushes are read from the table `pushes`, and for which times individual profiles must be read.
+/// Says which precomputed profile totals a query reads from the table `pushes`, and for which times it must read individual profiles
+/// instead.
 #[derive(Clone, Debug, Default)]
 pub struct PushPlan {
     /// The sections of the table `pushes` to read. Only rows that are within the query's range and outside the gaps are
     /// used.
     pub sections: Vec<Section>,
-    /// The time steps that a boundary of a cell or of the range cuts in two, ascending, each as its first and last
-    /// millisecond. The part of a gap that is within the range is read from individual profiles.
+    /// The time intervals whose precomputed totals cannot be used, because a boundary of the query's range or of one of its cells cuts
+    /// through them. Each is given by its first and last millisecond, in ascending order. The part within the query's range is read from
+    /// individual profiles.
     pub gaps: Vec<(i64, i64)>,
 }
 
@@ -106,12 +112,14 @@ impl TimeCells {
         Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms }
     }
 
-    /// Returns the first and last nanosecond of the part of a gap that is in the range.
+    /// Clips an interval, given by its first and last millisecond, to the query's time range. Returns the first and last nanosecond of the
+    /// result.
     pub fn clip(self, (from_ms, to_ms): (i64, i64)) -> (TimestampNs, TimestampNs) {
         (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns())
     }
 
-    /// Lists the cells in which a partition may have profiles, each as a range of its own.
+    /// Lists the query's cells (one time interval per returned value) in which a partition may have profiles. Each is returned as a range
+    /// with a single cell.
     pub fn cells_in(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
         let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
@@ -124,10 +132,12 @@ impl TimeCells {
         })
     }
 
-    /// Lists the steps that the edge of the range or of a cell cuts in two, where the partition may have profiles on both sides.
+    /// Lists the intervals of `step_ms` whose precomputed sums the query cannot use. A boundary of its range or of a cell cuts through each
+    /// of them, and the partition may have profiles before and after that boundary.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = time_range_ms(partition);
-        // If cells are multiples of the step, only the two ends of the range can cut a step.
+        // If the cell length is a multiple of `step_ms`, cell boundaries never cut through a summed interval. Only the two ends of the
+        // range can.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
         let edges = cells.cells_in(partition).flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
         let cuts = edges.filter(|edge| first_ms < *edge && *edge <= last_ms && edge % step_ms != 0);
@@ -137,8 +147,8 @@ impl TimeCells {
         gaps
     }
 
-    /// Plans how the pushes of a partition are read. Returns a plan for the pools, if they can be used, and a plan for
-    /// the other series.
+    /// Plans which precomputed profile totals to read from a partition. The first plan is for pools (groups of processes that were added
+    /// up), if they can be used. The second plan is for the other series.
     pub fn plan_pushes(self, partition: &PartitionMeta, may_pool: bool) -> (Option<PushPlan>, PushPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
@@ -146,8 +156,9 @@ impl TimeCells {
         };
         let plan = |whose: &[PushSectionKind]| {
             let own = || stored().filter(|section| whose.contains(&section.0));
-            // Prefer the longest step that divides the cell length, because the cell boundaries then cause no gaps.
-            // Otherwise use the shortest step, if a cell holds at least four steps, so that most steps are not cut.
+            // Choose the time resolution of the sums. Prefer the longest interval that divides the cell length, because cell boundaries
+            // then cut through no sum. Otherwise use the shortest interval, if a cell holds at least four of them, so that most sums are
+            // usable.
             let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
             let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
             Some(PushPlan {

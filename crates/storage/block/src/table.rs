@@ -59,7 +59,8 @@ pub(crate) const PUSH_COLUMNS: [&str; 9] =
 
 /// Lengths of rollups in seconds, the longest first.
 pub(crate) const ROLLUP_STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// The longest rollup in a block of version 1. Readers of that version report longer ones as damage.
+/// The longest time interval of a rollup (a precomputed sum) in a block of version 1, in seconds. Readers of that version report longer
+/// ones as damage.
 pub(crate) const SHORT_ROLLUP_S_MAX: u32 = 3600;
 
 impl Table {

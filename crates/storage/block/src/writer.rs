@@ -56,7 +56,8 @@ pub struct BlockIdentity {
     pub sources: Vec<Ulid>,
 }
 
-/// The additional metadata of a block of version 2 or later: its shard, and how it was derived from its sources.
+/// The additional metadata of a block of format version 2 or later. It says which subset of the services (shard) the block holds, and how
+/// the block was derived from the merged blocks.
 #[derive(Clone, Debug)]
 pub struct ShardIdentity {
     /// The subset of the tenant's services that the block holds.
@@ -67,8 +68,8 @@ pub struct ShardIdentity {
     pub is_hourly: bool,
     /// The additional labels that the hourly sums keep. See [`BlockMeta::hourly_labels`].
     pub hourly_labels: Option<Vec<String>>,
-    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. It lets an empty shard be merged
-    /// and expire together with the other shards of its time window.
+    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. An empty block can then be merged and expire together
+    /// with the blocks that hold the other services of its time window.
     pub empty_time_ns: i64,
 }
 
@@ -156,7 +157,7 @@ impl std::fmt::Debug for BlockWriter {
 /// A partition whose symbols have been written, and to which series can be added.
 pub struct OpenPartition {
     rows: SeriesWriter,
-    /// Maps each stack id of the source's symbols to its row in the table `stacks`.
+    /// Maps each stack id of the input symbols to its row in the table `stacks`.
     new_stacks: Vec<u32>,
     types: BTreeSet<String>,
     /// The partition's first row in each table.
@@ -179,7 +180,8 @@ impl BlockWriter {
         Ok(writer)
     }
 
-    /// Makes the writer compute rollups. Call it before anything is written.
+    /// Makes the writer compute rollups, which are sums of each series' samples over fixed time intervals. Call it before anything is
+    /// written.
     pub fn with_rollups(mut self) -> Result<Self, WriteError> {
         self.open(&[Table::RollupSamples, Table::Rollups])?;
         self.with_rollups = true;
@@ -379,8 +381,8 @@ impl BlockWriter {
         self.finish_with_shard(identity, None)
     }
 
-    /// Like [`finish`](Self::finish), but can mark the block as a shard. A shard has at least version 2, so releases
-    /// that do not support shards refuse to read it.
+    /// Like [`finish`](Self::finish), but can mark the block as a shard, which holds only a subset of the tenant's services. Such a block
+    /// has at least format version 2, so releases that do not support shards refuse to read it.
     pub fn finish_with_shard(
         self,
         identity: BlockIdentity,

@@ -1,5 +1,5 @@
-//! Adds stored blocks that the catalog does not list to the catalog. If a flush uploaded its block but did not commit
-//! it, this module makes the missing commit, so a healthy cluster needs no full repair.
+//! Adds blocks to the catalog that exist in the bucket but are not listed. An ingester may have uploaded a block without committing it.
+//! This module then makes the missing commit, so a healthy cluster needs no full repair.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use crate::load::ListingPolicy;
 use crate::repair::RepairOutcome;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, CommitOutcome};
 
-/// Maximum number of audits in one rebuild. Another audit is needed if the previous one found a new sign of lost
-/// commits.
+/// Maximum number of times that one rebuild compares the catalog with the stored blocks (an audit). It compares again if the previous audit
+/// found a new sign of lost commits.
 const AUDITS_MAX: u32 = 8;
 
 impl CatalogStore {
-    /// Adds every complete, unlisted block whose rows are missing to the catalog, without waiting for its writer to
-    /// commit it. Returns the added blocks and the new state.
+    /// Finds complete blocks in the bucket that the catalog does not list, and adds those whose rows are in no listed block. It does not
+    /// wait for their writers to commit them. Returns the added blocks and the new state.
     pub fn rebuild<'a>(&'a self, tenant: &'a TenantId) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
             let (mut adopted, _) = self.repair_if_damaged(tenant, None).await?;
@@ -31,8 +31,8 @@ impl CatalogStore {
                     Some(proof) if suspicion.as_ref() == Some(&proof) => {
                         adopted.extend(self.repair(tenant, proof).await?.0)
                     }
-                    // The audit reads the deletes and logs later than the state, so a concurrent commit can look like a lost one. Audit
-                    // again, and repair only if the same evidence is found twice.
+                    // The audit reads the delete records and write-ahead logs after the catalog state, so a concurrent commit can look like
+                    // a lost one. Audit again, and repair only if the same evidence is found twice.
                     proof => {
                         suspicion = proof;
                         continue;
@@ -44,9 +44,11 @@ impl CatalogStore {
         })
     }
 
-    /// Audits the newest state of a tenant's catalog. The state is first checked against a listing, so that no block is
-    /// deleted on the basis of commits that the bucket has lost. It is loaded again after the files are listed, so that
-    /// a block that was committed meanwhile does not look unlisted.
+    /// Compares the newest state of a tenant's catalog with the stored blocks.
+    ///
+    /// The state is first checked against a listing of the catalog's objects, so that no block is deleted because of commits that the
+    /// bucket has lost. It is loaded again after the block files are listed, so that a block that was committed meanwhile does not look
+    /// uncommitted.
     pub(crate) async fn audit_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Audit), CatalogError> {
         let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
         if let Some(error) = before.store_error {
@@ -59,7 +61,7 @@ impl CatalogStore {
         Ok((state, audit))
     }
 
-    /// Commits blocks that ingesters uploaded but never committed. Returns the blocks that became live.
+    /// Commits blocks that ingesters uploaded but never committed. Returns the blocks that were added to the catalog.
     async fn commit_flushes(
         &self,
         tenant: &TenantId,
@@ -67,7 +69,7 @@ impl CatalogStore {
     ) -> Result<Vec<Ulid>, CatalogError> {
         let mut adopted = Vec::new();
         while let Some(ranges) = blocks.first().map(|meta| meta.log_ranges.clone()) {
-            // Blocks with the same log ranges come from one flush, and must become live together.
+            // Blocks with the same ranges of write-ahead logs come from one flush, and must be added to the catalog together.
             let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
             let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
             if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::for_flush(add)).await? {

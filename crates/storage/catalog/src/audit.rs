@@ -32,20 +32,20 @@ use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_part_of_a_flush, share_rows};
 use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
-/// The known condition of the chain of commits from which a state was read.
+/// What is known about damage to the sequence of commits (the chain) from which a catalog state was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChainHealth {
-    /// The chain shows no sign of damage.
+    /// The sequence of commits shows no sign of damage.
     Intact,
-    /// The chain is valid, but its newest commits may be lost.
+    /// The stored commits are valid, but newer commits may have been lost.
     Behind,
-    /// Commits in the middle of the chain are lost, so even live blocks may contain the same rows.
+    /// Commits in the middle of the sequence are lost, so even two blocks that the catalog lists may contain the same rows.
     Damaged,
 }
 
 impl CatalogStore {
-    /// Compares `state` with the stored blocks, and classifies each block. The inventory must be recent enough to
-    /// contain the files of all blocks in `state`.
+    /// Compares `state` with the stored blocks, and classifies each block. The listing of block files (the inventory) must be recent enough
+    /// to contain the files of all blocks in `state`.
     pub(crate) fn audit<'a>(
         &'a self,
         tenant: &'a TenantId,
@@ -80,8 +80,8 @@ impl CatalogStore {
         })
     }
 
-    /// Finds out which unlisted blocks hold deleted rows. A live block is checked only if it shares rows with an unlisted one, or if the
-    /// chain is damaged.
+    /// Finds out which of the blocks that the catalog does not list hold deleted rows. A listed block is checked only if it shares rows
+    /// with an unlisted one, or if commits are lost.
     async fn check_deletes(&self, tenant: &TenantId, evidence: &mut AuditInput<'_>) -> Result<(), CatalogError> {
         if evidence.erasures.deletes.is_empty() {
             return Ok(());
@@ -94,8 +94,9 @@ impl CatalogStore {
         self.find_deleted_rows(tenant, &mut evidence.erasures, blocks).await
     }
 
-    /// Repeats the audit with the removed sources of merges as further candidates, and returns the better result. The sources can replace a
-    /// merged block whose files are missing, or which shares only some of its rows with an unlisted block.
+    /// Repeats the audit with the input blocks of earlier merges as further candidates, and returns the better result. These inputs can
+    /// replace a merged block whose files are missing. They can also replace one that partly overlaps a block that the catalog does not
+    /// list.
     async fn undo_merges(
         &self,
         tenant: &TenantId,
@@ -123,8 +124,8 @@ impl CatalogStore {
         Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
     }
 
-    /// Returns the state with the full metadata of the blocks that may come from a flush that wrote several blocks.
-    /// Such blocks have the same log ranges, so only their lists of services show that they are not duplicates.
+    /// Returns the catalog state with the full list of services for some blocks: those that may come from a flush that wrote several
+    /// blocks. Such blocks cover the same ranges of write-ahead logs, so only their services show that they are not duplicates.
     async fn with_services_of_flushes<'a>(
         &self,
         tenant: &TenantId,

@@ -1,9 +1,8 @@
-//! A cache of each tenant's last confirmed state, limited in bytes, tenants and blocks
-//! (docs/design/catalog.md#the-cache).
+//! A cache of each tenant's newest known catalog state, limited in bytes, tenants and blocks (docs/design/catalog.md#the-cache).
 //!
-//! Background work visits all tenants in turn. If they do not all fit, plain LRU would evict each tenant just before it
-//! is needed. The cache is therefore segmented: a tenant starts as a *newcomer* in a small segment. It becomes
-//! *settled*, in the main segment, only if there is room or if it was used twice since a settled tenant was last used.
+//! Background jobs go through all tenants in turn. If they do not all fit, plain LRU would evict each tenant just before it is needed. The
+//! cache therefore has two segments. A tenant starts as a *newcomer* in the small segment. It becomes *settled*, in the main segment, if
+//! there is room. Otherwise it must have been used twice since the settled tenant that it would evict was last used.
 
 mod traces;
 
@@ -20,10 +19,11 @@ use crate::{CatalogConfig, CatalogError, CatalogState};
 
 /// The segment for newly cached tenants gets `1 / NEWCOMERS_SHARE` of each cache limit.
 const NEWCOMERS_SHARE: usize = 32;
-/// The records of evicted catalogs (see `traces`) may use `1 / TRACES_SHARE` of the cache's bytes.
+/// The cache remembers the version and log positions of evicted catalogs (see `traces`). These records may use `1 / TRACES_SHARE` of its
+/// bytes.
 const TRACES_SHARE: usize = 8;
-/// If the state of a tenant in the main segment has not been confirmed for this duration, any newly cached tenant may
-/// evict it.
+/// A tenant in the cache's main segment counts as idle if its catalog has not been checked against the bucket for this long. Any newly
+/// cached tenant may then evict it.
 const IDLE: Duration = Duration::from_secs(3600);
 
 /// A catalog state, with the time at which it was last known to be the newest. That time is taken just before the
@@ -32,7 +32,7 @@ const IDLE: Duration = Duration::from_secs(3600);
 pub(crate) struct ConfirmedState {
     pub(crate) state: Arc<CatalogState>,
     pub(crate) at: Moment,
-    /// When a listing of the bucket last confirmed that the stored chain of commits ends at this state.
+    /// When a listing of the bucket last confirmed that this state includes the newest stored commit.
     pub(crate) listed_at: Moment,
     /// The error that prevented a repaired state from being stored. If it is set, queries can use the state, but
     /// commits cannot build on it.
@@ -40,7 +40,7 @@ pub(crate) struct ConfirmedState {
 }
 
 impl ConfirmedState {
-    /// Wraps a state that was read after a listing at the time `at`.
+    /// Wraps a catalog state that was read from a listing of the bucket. `at` is the time of that listing.
     pub(crate) fn listed(state: CatalogState, at: Moment) -> Self {
         Self { state: Arc::new(state), at, listed_at: at, store_error: None }
     }
@@ -93,8 +93,8 @@ impl Entry {
         Size { tenants: 1, blocks: self.confirmed.state.blocks.len(), bytes: self.bytes.min(max.bytes / 4 * 3) }
     }
 
-    /// Whether this newly cached tenant may evict `settled`. It may if it was used twice since `settled` was last used,
-    /// or if `settled` has been idle for a long time.
+    /// Whether this newly cached tenant may evict `settled`, a tenant in the cache's main segment. It may if it was used twice since
+    /// `settled` was last used, or if `settled` has been idle for a long time.
     fn displaces(&self, settled: &Self) -> bool {
         self.used_before > settled.used || self.confirmed.at.monotonic > settled.confirmed.at.monotonic + IDLE
     }
@@ -106,8 +106,8 @@ pub(crate) struct Cache {
     newcomers: Queue,
     settled: Queue,
     traces: EvictedCatalogs,
-    /// For each tenant name, how often a tenant of that name had been erased when its state was last used. A higher
-    /// count now means that the cached state belongs to an erased tenant.
+    /// For each tenant name, how many tenants of that name had been erased when its cached state was last used. If the count is higher now,
+    /// the cached state belongs to an erased tenant.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,
@@ -145,8 +145,8 @@ impl Cache {
         self.entries.get(tenant).map(|entry| Arc::clone(&entry.confirmed.state))
     }
 
-    /// Returns the newest stored state that this process has seen. If the state was evicted, the result has only the
-    /// version and the watermarks.
+    /// Returns the newest stored catalog state that this process has seen. If the state was evicted, the result has only its version and
+    /// its watermarks (the last log positions that are stored in blocks).
     pub(crate) fn last_seen(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         match self.entries.get(tenant) {
             Some(Entry { confirmed, .. }) => confirmed.store_error.is_none().then(|| Arc::clone(&confirmed.state)),
@@ -154,7 +154,8 @@ impl Cache {
         }
     }
 
-    /// Caches a state unless a newer one was seen. If the versions are equal, the later confirmation wins.
+    /// Caches a catalog state, unless this process has seen a newer one. Of two states with the same version, the one that was checked
+    /// against the bucket later is kept.
     pub(crate) fn put(&mut self, tenant: &TenantId, confirmed: ConfirmedState) {
         let is_outdated = match self.entries.get(tenant) {
             Some(Entry { confirmed: old, .. }) => {
@@ -199,8 +200,8 @@ impl Cache {
         }
     }
 
-    /// Moves the oldest newly cached tenants to the main segment, or evicts them, until the rest fit in their segment.
-    /// The newest tenant always stays.
+    /// Shrinks the cache's small segment for newly cached tenants until it fits its limits. Its oldest tenants move to the main segment, or
+    /// are evicted. The newest tenant always stays.
     fn settle_newcomers(&mut self) {
         while self.newcomers.tenants.len() > 1
             && self.newcomers.size.exceeds(self.max, NEWCOMERS_SHARE)

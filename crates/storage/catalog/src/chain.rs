@@ -1,5 +1,5 @@
-//! Reads the chain of commits from a listing: the newest readable checkpoint and the commits above it. Damage is recorded here, but not
-//! repaired.
+//! Reads a catalog's *chain*: its newest readable checkpoint (a full copy of the state), and the commits after it. Damage is recorded here,
+//! but not repaired.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,16 @@ use crate::commit::{FORMAT_MAX, Seal, StoredCommit, is_newer};
 use crate::keys::{self, CatalogListing};
 use crate::{CatalogError, CatalogState, CatalogStore};
 
-/// Number of commits that are fetched at once: the default distance between two checkpoints, plus one to confirm the end of the chain.
+/// Number of commits that are fetched at once. It is the default distance between two checkpoints, plus one to confirm that no newer commit
+/// exists.
 pub(crate) const PREFETCH_COMMITS: u64 = 65;
 
-/// The ids of the commits that a load has read. After a lost response, a writer checks whether its own commit is among
-/// them.
+/// The ids of the commits that were read while a catalog was loaded. If the response to a write was lost, the writer checks whether its own
+/// commit is among them.
 pub(crate) type CommitIds = Vec<Ulid>;
 
-/// The object that is stored under the key of one catalog version. A seal is a marker that a repair writes to end a
-/// damaged chain.
+/// The object that is stored under the key of one catalog version. It is normally a commit. It can also be a seal, the marker with which a
+/// repair ends a damaged sequence of commits.
 #[derive(Debug)]
 pub(crate) enum ChainObject {
     Commit(Box<StoredCommit>),
@@ -41,11 +42,13 @@ pub(crate) struct Chain {
     /// The state after all readable commits. Its version is that of the last object, even if that object is unreadable.
     pub(crate) state: CatalogState,
     pub(crate) damage: Damage,
-    /// Set if the last object is a seal: a repair has begun, and its checkpoint does not exist yet.
+    /// Set if the last object is a seal, the marker with which a repair blocks further commits. The repair has then begun, but has not
+    /// stored its result yet.
     pub(crate) seal: Option<Seal>,
-    /// When the listing was requested.
+    /// When the listing of the catalog's objects was requested from the bucket.
     pub(crate) listed_at: Moment,
-    /// When the request was sent that confirmed that no later version exists. `None` if that was not confirmed.
+    /// The last time at which this state was known to be the newest: when a request was sent that found no later version. `None` if no
+    /// request confirmed that.
     pub(crate) confirmed_at: Option<Moment>,
 }
 
@@ -54,8 +57,8 @@ pub(crate) struct Chain {
 pub(crate) struct Damage {
     /// The key of each damaged object, and what is wrong with it.
     pub(crate) objects: Vec<(String, String)>,
-    /// Whether the start of the chain is missing entirely. If so, a gap below a watermark does not prove that rows are
-    /// lost.
+    /// Whether the catalog's oldest commits are missing, and no checkpoint replaces them. If so, a part of a write-ahead log that was
+    /// flushed but is in no block does not prove that rows are lost.
     pub(crate) base_lost: bool,
 }
 
@@ -77,7 +80,7 @@ impl CatalogStore {
         Ok(CatalogListing::from_entries(tenant, entries))
     }
 
-    /// Lists and reads the chain. This takes two rounds of requests if nothing is damaged.
+    /// Lists and reads a catalog's newest checkpoint and the commits after it. This takes two rounds of requests if nothing is damaged.
     pub(crate) async fn read_chain(
         &self,
         tenant: &TenantId,
@@ -90,7 +93,8 @@ impl CatalogStore {
         // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
-        // If the version after the last listed one is absent, the state is confirmed without a further request.
+        // The version after the last listed one was fetched too. If it does not exist, the state is known to be the newest without a
+        // further request.
         let is_newest =
             matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(ChainObject::Absent)));
         let confirmed_at = is_newest.then_some(requested_at);
@@ -113,8 +117,8 @@ impl CatalogStore {
         Ok(chain)
     }
 
-    /// Fetches the commits above the newest checkpoint, on the assumption that the checkpoint is readable, and the version after the last
-    /// commit.
+    /// Fetches the commits after the newest checkpoint, assuming that this checkpoint is readable. Also requests the version after the last
+    /// listed commit, to find out whether it exists.
     async fn prefetch(&self, tenant: &TenantId, listed: &CatalogListing) -> Prefetched {
         let versions = listed.last_checkpoint().saturating_add(1)..=listed.last_version().saturating_add(1);
         let read = |version| async move { (version, self.read_chain_object(tenant, version).await) };
@@ -133,7 +137,7 @@ impl CatalogStore {
                     Err(_) if is_newer(&bytes) => return Err(newer(&entry.key)),
                     read => read,
                 },
-                Err(StorageError::NotFound { .. }) => Err("the checkpoint was deleted after it was listed".to_owned()),
+                Err(StorageError::NotFound { .. }) => Err("the catalog checkpoint was listed in the bucket, but was deleted before it could be read".to_owned()),
                 Err(error) => return Err(error.into()),
             };
             let reason = match read {
@@ -169,8 +173,8 @@ impl CatalogStore {
 }
 
 impl Chain {
-    /// Advances the chain to `version`, and records damage if the object is not a valid commit. `last` is the highest version in the
-    /// listing.
+    /// Applies the object that is stored under `version` to the catalog state, and records damage if it is not a valid commit. `last` is
+    /// the highest version in the listing.
     fn follow(&mut self, tenant: &TenantId, version: u64, link: ChainObject, last: u64, commit_ids: &mut CommitIds) {
         let key = keys::commit(tenant, version);
         let next = self.state.version + 1;
@@ -208,7 +212,7 @@ impl Chain {
 /// Returns the versions to read above `base`, ascending. Small gaps in the listing are included, because a listing can
 /// miss a commit that is written concurrently.
 fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
-    // Include the highest listed version, because even an unreadable checkpoint shows how long the chain was.
+    // Include the highest listed version, because even an unreadable checkpoint shows which version the catalog had reached.
     let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);
     let mut versions = Vec::new();
     let mut previous = base;

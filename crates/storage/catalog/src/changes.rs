@@ -8,7 +8,8 @@ use flamelake_model::TenantId;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 impl CatalogStore {
-    /// Like [`cached`](Self::cached), but does not count as a use, so that rounds over all tenants do not keep idle ones in the cache.
+    /// Like [`cached`](Self::cached), but does not count as a use. Background jobs that go through all tenants then do not keep idle ones
+    /// in the cache.
     pub fn peek(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cache_for(tenant).peek(tenant)
     }
@@ -23,12 +24,12 @@ impl CatalogStore {
     /// an older copy.
     pub async fn has_version(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         let bucket = &self.inner.bucket;
-        // The result of a repair is a checkpoint without a commit.
+        // Also look for a checkpoint, because the version that a repair creates has a checkpoint but no commit.
         Ok(bucket.head(&keys::commit(tenant, version)).await?.is_some()
             || bucket.head(&keys::checkpoint(tenant, version)).await?.is_some())
     }
 
-    /// Returns when a sweep can destroy the first of the removed blocks, in Unix milliseconds.
+    /// Returns the earliest time at which the files of a block that was removed from the catalog may be deleted, in Unix milliseconds.
     pub fn next_destruction_ms(&self, state: &CatalogState) -> Option<i64> {
         let delay_ms = i64::try_from(self.inner.config.delete_delay.as_millis()).unwrap_or(i64::MAX);
         state.removed.values().min().map(|at_ms| at_ms.saturating_add(delay_ms))

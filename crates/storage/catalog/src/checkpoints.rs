@@ -1,5 +1,5 @@
-//! Decides which process writes checkpoints. The process that commits writes them while they are small. The compactor
-//! writes them once they are large enough to delay a flush.
+//! Decides which process writes checkpoints, the full copies of a catalog's state. While they are small, the process that commits writes
+//! them. The compactor writes them once they are large enough to delay a flush.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl CatalogStore {
     /// Writes a checkpoint of the newest state, and returns its version.
     #[boxed]
     pub async fn checkpoint(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
-        // Check the state against a listing, so that no checkpoint is written for a chain that the bucket has lost.
+        // Check the state against a listing of the bucket, so that no checkpoint is written from cached commits that the bucket has lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;
         if let Some(error) = confirmed.store_error {
             return Err(error);

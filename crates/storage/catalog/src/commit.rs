@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 
 /// The first catalog format, which every release can read.
 pub(crate) const FORMAT: u32 = 1;
-/// The catalog format that introduced shards and abridged block entries.
+/// The catalog format that introduced shards (blocks with a subset of a tenant's services), and entries that hold only a part of a block's
+/// metadata.
 pub const FORMAT_SHARDS: u32 = VERSION_SHARDS;
-/// The lowest catalog format that only releases with the admin API can read. Moving a catalog to it keeps older
-/// releases from ignoring a retention that was set through that API.
+/// The lowest catalog format that releases without the admin API cannot read. A catalog is moved to it if a retention is set through that
+/// API, because those releases would ignore the retention.
 pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::VERSION_PERIODS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
@@ -22,25 +23,27 @@ pub const FORMAT_MAX: u32 = VERSION_MAX;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Commit {
-    /// Blocks that become live. Their files must already be durable.
+    /// Blocks that are added to the catalog, and so become visible to queries. Their files must already be durable.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<Arc<BlockMeta>>,
-    /// Live blocks to remove.
+    /// The ids of the blocks to remove from the catalog.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<Ulid>,
     /// Why the blocks in `remove` are removed. Commits of earlier releases do not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<RemovalReason>,
-    /// For each log, `(from, to)`: this tenant's rows with `from < seq <= to` are stored in the blocks of `add`.
+    /// For each write-ahead log, a range of segments `(from, to)`. This tenant's rows in the segments `from < seq <= to` are stored in the
+    /// blocks of `add`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub covered: BTreeMap<String, (u64, u64)>,
     /// Raises the catalog's floor: after this commit, no block with an id at or below the floor can be added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub floor: Option<Ulid>,
-    /// Removed blocks whose files have been deleted.
+    /// Blocks that were removed earlier and whose files have now been deleted, so that the catalog can stop tracking them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub forget: Vec<Ulid>,
-    /// Logs that have been deleted completely, so that their watermarks can be dropped.
+    /// Write-ahead logs that have been deleted completely. The catalog drops their watermarks (the last log positions that are stored in
+    /// blocks).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
     /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade`](crate::CatalogStore::upgrade).
@@ -54,7 +57,7 @@ pub struct Commit {
 pub enum RemovalReason {
     /// The blocks were merged, and another block now holds their rows.
     Merged,
-    /// The blocks have been older than the retention for the whole grace period.
+    /// The blocks have passed the retention period, and a further grace period has elapsed.
     Expired,
     /// A user requested the deletion of some or all of the blocks' rows.
     Deleted,
@@ -64,8 +67,8 @@ pub enum RemovalReason {
 }
 
 impl Commit {
-    /// Creates the commit that makes the blocks of one flush live, and advances the watermarks to the end of their log
-    /// ranges.
+    /// Creates the commit that adds the blocks of one flush to the catalog. It also advances the watermarks (the last log positions that
+    /// are stored in blocks) to the end of these blocks' log ranges.
     pub(crate) fn for_flush(add: Vec<Arc<BlockMeta>>) -> Self {
         let ranges = add.iter().flat_map(|meta| &meta.log_ranges);
         Self {
@@ -95,8 +98,8 @@ pub struct StoredCommit {
     pub version: u64,
     /// A unique id, by which the writer recognises its own commit after a lost response.
     pub id: Ulid,
-    /// The id of the previous commit, if the writer knew it. A mismatch shows that this commit extends another chain,
-    /// which was lost.
+    /// The id of the previous commit, if the writer knew it. If the stored previous commit has another id, this commit was built on commits
+    /// that have since been lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Ulid>,
     /// The time of the commit by the writer's clock, in Unix milliseconds.
@@ -119,8 +122,8 @@ impl StoredCommit {
     }
 }
 
-/// A marker that a repair stores in place of the next commit of a damaged chain, so that no process can extend that
-/// chain any more.
+/// A marker that a repair stores in place of a damaged catalog's next commit. It keeps every process from adding commits to the damaged
+/// catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Seal {
     format: u32,
@@ -153,7 +156,7 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     let format = format_of(bytes)?;
     match (FORMAT..=FORMAT_MAX).contains(&format) {
         true => Ok(()),
-        false => Err(format!("the object has format {format}, but this release reads formats up to {FORMAT_MAX}")),
+        false => Err(format!("the catalog object has format {format}, but this release reads formats up to {FORMAT_MAX}: upgrade Flamelake")),
     }
 }
 

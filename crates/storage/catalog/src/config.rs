@@ -15,11 +15,11 @@ flamelake_config::section! {
         "catalog.orphan-grace" => pub orphan_grace: Duration = Duration::from_secs(24 * 3600),
         /// Number of commits between two checkpoints of a catalog. More commits make a cold start slower.
         "catalog.checkpoint-every" => pub checkpoint_every: u64 = 64,
-        /// Highest format to which catalogs and merged blocks are moved: 1, 2 or 3. The lowest value of all members counts. Earlier
-        /// releases cannot read later formats. Tenants that already have a later format keep it.
+        /// Highest storage format to which catalogs and merged blocks are upgraded: 1, 2 or 3. In a cluster, the lowest value of all
+        /// members applies. Earlier releases cannot read later formats. Tenants that already have a later format keep it.
         "catalog.format-max" => pub format_max: u32 = crate::FORMAT_MAX,
-        /// How long all members must have been able to read a format before the first tenant is moved to it. Until then, you can roll
-        /// back. A storage that is empty at the start does not wait.
+        /// How long all cluster members must have supported a new storage format before the first tenant is upgraded to it. Until then, you
+        /// can roll back. If the storage is empty at startup, there is no delay.
         "catalog.upgrade-delay" => pub upgrade_delay: Duration = Duration::from_secs(3600),
         /// Maximum size of the catalogs that are kept in memory. Other catalogs are read from the bucket when they are needed. One catalog
         /// that is larger than this is kept too. A querier uses up to a quarter more for the lists of services in blocks.

@@ -34,8 +34,8 @@ pub enum CatalogDiscontinuity {
 }
 
 impl CatalogStore {
-    /// Returns the catalog state that a server would use, and the blocks that it would keep for an operator to inspect.
-    /// Damage is repaired in memory only.
+    /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
+    /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
     pub async fn read_repaired(
         &self,
@@ -45,8 +45,8 @@ impl CatalogStore {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
             let audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
-            // Use the audit only if the catalog has not changed since it was read. New commits would look like lost
-            // ones.
+            // Use the comparison with the stored blocks only if the catalog has not changed since it was read. New commits would look like
+            // lost ones.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 self.apply_audit(&mut state, &audit, &damage, &CatalogState::default());
                 return Ok((state, audit.kept));
@@ -65,8 +65,8 @@ impl CatalogStore {
         Ok(damage.is_empty().then_some(state))
     }
 
-    /// Checks whether `state` has accidentally lost rows that its `earlier` copy has, and returns the reason to suspect
-    /// that. `is_logged` returns whether the named write-ahead log has rows of the tenant.
+    /// Checks whether the catalog `state` has accidentally lost rows that its `earlier` backup copy has. If that seems so, returns the
+    /// reason. `is_logged` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
     pub async fn find_discontinuity(
         &self,
@@ -82,9 +82,9 @@ impl CatalogStore {
         Ok(found)
     }
 
-    /// Whether the catalog may have dropped the logs of the `earlier` copy normally, after all their rows expired or
-    /// were deleted. In that case, a later commit names one of those logs or their blocks. A catalog that was lost and
-    /// recreated has no such commit.
+    /// Whether there is a normal reason why the catalog no longer refers to the write-ahead logs of its `earlier` copy: all their rows
+    /// expired or were deleted. In that case, a later commit names one of those logs or their blocks. A catalog that was lost and recreated
+    /// has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,
@@ -94,8 +94,8 @@ impl CatalogStore {
         for version in earlier.version + 1..=state.version {
             let commit = match self.read_chain_object(tenant, version).await? {
                 ChainObject::Commit(stored) => stored.commit,
-                // The old commits have been swept, so this cannot be checked. The version has risen normally, so assume that nothing was
-                // lost.
+                // The old commits have already been cleaned up, so this cannot be checked. The version has risen normally, so assume that
+                // nothing was lost.
                 ChainObject::Absent => return Ok(true),
                 ChainObject::Seal(_) | ChainObject::Unreadable(_) => return Ok(false),
             };
@@ -126,8 +126,8 @@ impl CatalogStore {
 }
 
 impl CatalogState {
-    /// Converts the state for a backup. Drops the parts that apply only to the original bucket: open marks, and blocks
-    /// that are not live.
+    /// Converts the state for a backup, by dropping the parts that apply only to the original bucket. These are the entries for write-ahead
+    /// logs that may hold unflushed rows, and blocks that queries no longer read.
     #[must_use]
     pub fn into_copy(self) -> Self {
         let covered = self.log_ends();
@@ -135,8 +135,8 @@ impl CatalogState {
         Self { format, version: version.max(1), blocks, covered, lost, ..Self::default() }
     }
 
-    /// Adds the block of a flush to a backup copy of the catalog, and advances the watermarks to the end of its log
-    /// ranges.
+    /// Adds a flushed block to a backup copy of the catalog. Also advances the watermarks (the last log positions that are stored in
+    /// blocks) to the end of the block's log ranges.
     pub fn add_flush(&mut self, meta: &Arc<BlockMeta>) {
         self.insert(meta);
         self.covered.extend(meta.log_ranges.iter().map(|range| (range.log.clone(), range.to)));

@@ -1,5 +1,5 @@
-//! The stored objects that record a delete. The compactor writes them, and repairs and backups read those defined here
-//! (docs/design/deletes.md#format-version-1).
+//! The objects in the bucket that record a request to delete profiles, and its progress (docs/design/deletes.md#format-version-1). The
+//! compactor writes them. This module defines those that repairs and backups also read.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ use crate::ranges::is_part_of_a_flush;
 pub const FORMAT: u32 = 1;
 /// Name of the object that holds the [`Request`].
 pub const REQUEST: &str = "request.json";
-/// Name of the object that holds the [`Fence`].
+/// Name of the object that holds the [`Fence`], the positions in the write-ahead logs up to which a delete request applies.
 pub const FENCE: &str = "fence.json";
-/// Name of the object that is written once no live block contains rows that match the delete.
+/// Name of the object that is written once no block in the catalog contains rows that match the delete request.
 pub const REWRITTEN: &str = "rewritten.json";
-/// Name of the delete's receipt. It is written once the deleted rows are gone from all stored files, except for those
-/// that the receipt lists.
+/// Name of the receipt, the object that reports the completion of a delete request. It is written once the deleted rows are gone from all
+/// stored files, except for the files that the receipt lists.
 pub const RECEIPT: &str = "receipt.json";
 /// Prefix of the objects `removed-<block>.json`. There is one for each block that contained matching rows.
 pub const REMOVED: &str = "removed-";
@@ -71,39 +71,42 @@ impl Request {
     }
 }
 
-/// The position in each write-ahead log at which a delete began. The delete applies to the rows at or below the fence,
-/// and not to rows that were pushed later.
+/// The position in each write-ahead log at which a delete request began, also called its *fence*. The delete applies to the rows up to
+/// these positions, and not to rows that were pushed later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
     format: u32,
-    /// When the fence was set, in Unix milliseconds.
+    /// When these log positions were recorded, in Unix milliseconds.
     pub at_ms: i64,
     pub(crate) version: u64,
     pub(crate) logs: BTreeMap<String, u64>,
 }
 
 impl Fence {
-    /// Creates a fence. For each log, `logs` has the last segment that blocks cover in the catalog's `version`.
+    /// Records the log positions up to which a delete request applies. For each write-ahead log, `logs` has the last segment that is stored
+    /// in blocks, according to the catalog at `version`.
     pub fn new(at_ms: i64, version: u64, logs: BTreeMap<String, u64>) -> Self {
         Self { format: FORMAT, at_ms, version, logs }
     }
 
-    /// Whether a block with these log ranges may contain rows from before the fence. This is assumed for a block
-    /// without log ranges.
+    /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
+    /// a block without log ranges.
     pub fn includes_any_of(&self, ranges: &[LogRange]) -> bool {
-        // An older release may have merged blocks from both sides of the fence. Such a block counts as entirely before
-        // the fence, because every older row must be deleted.
+        // An older release may have merged rows from before and after the start of the delete into one block. The delete applies to that
+        // whole block, because every older row must be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
 
-    /// Whether a block with these log ranges contains only rows from before the fence.
+    /// Whether a block with these ranges of write-ahead logs contains only rows that were pushed before the delete began.
     pub fn includes_all_of(&self, ranges: &[LogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
-    /// Whether matching rows in this block must be deleted. Blocks from both sides of the fence are merged only after
-    /// the delete has rewritten them, so matching rows in such a merged block were pushed after the delete.
+    /// Whether the delete request must remove its matching rows from this block.
+    ///
+    /// This is false for a merged block with rows from both before and after the delete began. Such a merge happens only after the older
+    /// blocks were rewritten, so any matching rows were pushed after the delete.
     pub fn applies_to(&self, meta: &BlockMeta) -> bool {
         if meta.level == 0 { self.includes_any_of(&meta.log_ranges) } else { self.includes_all_of(&meta.log_ranges) }
     }
@@ -128,7 +131,8 @@ pub struct EmptiedBlock {
 impl EmptiedBlock {
     /// Creates the record for a block whose rewrite under the id `result` left no rows.
     pub fn new(block: &BlockMeta, result: Ulid) -> Self {
-        // The other blocks of the same flush have the same ranges, and their rows are not deleted.
+        // If one flush wrote several blocks, they all have the same log ranges. Do not record the ranges then, because the rows of the
+        // other blocks would look deleted too.
         let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.is_whole() && log_ranges.iter().all(|range| range.period.is_always());
         let format = if is_plain { FORMAT } else { block.version };
@@ -174,7 +178,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if format != FORMAT {
-        return Err(format!("the object has format {format}, but this release reads only format {FORMAT}"));
+        return Err(format!("the record of a delete request has format {format}, but this release reads only format {FORMAT}"));
     }
     serde_json::from_slice(bytes).map_err(|error| error.to_string())
 }

@@ -26,7 +26,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     Ok(Contribution { public: App::new().rpc(methods).plain(routes), meters, ..Contribution::default() })
 }
 
-/// Serves the refusals, costs and cardinality of all distributors.
+/// Builds the routes of three reports that cover all distributors: refused pushes, ingestion costs, and label cardinality.
 pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
     let refusals = flamelake_distributor::report_routes(
         Arc::clone(&deps.inquiries) as _,
@@ -77,7 +77,8 @@ fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Re
     ))
 }
 
-/// Converts MiB to bytes. 0 means that the tenant has no limit, and gives a fixed maximum that still fits into memory.
+/// Converts a tenant's limit on request bodies from MiB to bytes. If `mib` is 0 (no limit), returns a fixed maximum that still fits into
+/// memory.
 fn body_bytes_max(mib: f64) -> usize {
     const UNBOUNDED: usize = 1 << 30;
     if mib <= 0.0 { UNBOUNDED } else { (mib * f64::from(1 << 20)) as usize }

@@ -17,13 +17,13 @@ use crate::single::{Ownership, Takeover};
 /// The ingester of this process.
 pub(super) struct LocalIngester {
     pub(super) ingester: Arc<Ingester>,
-    /// The interface through which the other roles of this process call it.
+    /// The interface through which the other roles of this process call the ingester.
     pub(super) api: Arc<dyn IngesterApi>,
-    /// The claim on the bucket, if this is a single server.
+    /// This server's claim to be the only server that writes to the bucket. `None` in a cluster.
     pub(super) ownership: Option<Arc<Ownership>>,
 }
 
-/// Builds and starts the ingester. Returns after older logs have been replayed.
+/// Builds and starts the ingester. Returns after the write-ahead logs of earlier runs have been replayed.
 pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Option<LocalIngester>, Contribution)> {
     if !deps.roles.has(Role::Ingester) {
         return Ok((None, Contribution::default()));
@@ -45,7 +45,8 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
 async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Option<Arc<Ownership>>)> {
     let settings = deps.settings;
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
-    // After this step, no other process can write to the write-ahead log. For a single server, that also holds for the storage folder.
+    // After this step, no other process can write to this ingester's write-ahead log. A single server also keeps other processes out of its
+    // storage folder.
     let takeover = match deps.cluster.is_alone() {
         true => Some(Takeover::begin(settings, &journal, &store.bucket, deps.clock, deps.registry).await?),
         false => None,

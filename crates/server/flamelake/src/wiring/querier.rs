@@ -1,4 +1,4 @@
-//! Builds the querier, and the web UI with the other services that it uses.
+//! Builds the querier, the web UI, and the other services that the web UI calls.
 
 use std::sync::Arc;
 
@@ -105,7 +105,7 @@ fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
-    // The querier that evaluates a tenant's recording rules also looks for its findings.
+    // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
     let owned = OwnedTenants::new(deps, store);
     let owns: Ownership = Arc::new(move |tenant| owned.owns(tenant));
     let findings_deps = FindingsDeps {

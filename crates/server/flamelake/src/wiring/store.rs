@@ -22,10 +22,11 @@ pub(super) struct Store {
     pub(super) symboliser: Option<Symboliser>,
 }
 
-/// Opens the bucket, the catalogs, the directory and the symboliser. Also returns the background tasks of the symboliser.
+/// Opens the bucket, the catalogs, the directory of tenants and tokens, and the symboliser. Also returns the background tasks of the
+/// symboliser.
 pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
-    // Only roles that write check the store, so that a read-only process needs no write permission.
+    // Only the roles that write to the bucket test the object store at startup, so a read-only process needs no write permission.
     if deps.roles.has(Role::Ingester) || deps.roles.has(Role::Compactor) {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;
     }
@@ -35,7 +36,7 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let catalog = match (deps.cluster.is_alone(), deps.cluster.members()) {
         (true, _) => catalog.with_members(|| Some(FORMAT_MAX), drop),
         (false, members) => {
-            // Use weak references to avoid a cycle: the members hold the local ingester, which holds this catalog.
+            // Use weak references to avoid a cycle: `members` holds the local ingester, and the ingester holds this catalog.
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
             let announce = move |format| told.upgrade().iter().for_each(|members| members.announce_format(format));

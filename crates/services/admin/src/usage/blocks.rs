@@ -16,8 +16,8 @@ use tracing::warn;
 
 use crate::changes::to_status;
 
-/// Roughly the maximum number of profile ids in memory. A day with more is counted in several periods. The copies of a profile have the
-/// same time, so they fall into the same period.
+/// Roughly the maximum number of profile ids in memory while counting. A day with more profiles is counted in several time ranges.
+/// Duplicates of a profile have the same timestamp, so they fall into the same range and are still detected.
 const ROWS_MAX: u64 = 2_000_000;
 
 type Ids = HashSet<ProfileId>;
@@ -25,7 +25,7 @@ type Ids = HashSet<ProfileId>;
 #[derive(Debug, Default)]
 pub(super) struct ProfileCounts {
     pub(super) services: BTreeMap<String, u64>,
-    /// Whether a block was damaged or missing.
+    /// Whether the counts are only an estimate, because a block was damaged or missing.
     pub(super) is_estimate: bool,
 }
 
@@ -51,8 +51,8 @@ pub(super) fn days_of(block: &BlockMeta) -> RangeInclusive<i64> {
     to_day(block.min_time_ns)..=to_day(block.max_time_ns)
 }
 
-/// Returns the live blocks that have individual profiles on `day`. Blocks of hourly sums are excluded, because they are not billed per
-/// profile.
+/// Returns the catalog's blocks that have individual profiles on `day`. Blocks whose profiles were replaced by hourly sums are excluded,
+/// because they are not billed per profile.
 pub(super) fn list_blocks_of_day(state: &CatalogState, day: i64) -> Vec<&BlockMeta> {
     let blocks = state.blocks.values().map(|block| &**block);
     blocks.filter(|block| !block.is_hourly && days_of(block).contains(&day)).collect()
@@ -70,7 +70,8 @@ impl BlockCounter<'_> {
         let mut counts = BTreeMap::<String, u64>::new();
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
-        // Duplicates can only be in blocks whose shards overlap, so group each block with the widest shard that contains it.
+        // Two blocks can contain the same profile only if their shards (subsets of the tenant's services) overlap. So group each block
+        // under the widest shard that contains its own.
         for block in blocks {
             let largest = blocks
                 .iter()
@@ -99,7 +100,7 @@ impl BlockCounter<'_> {
                         }
                         Err(error) => {
                             return Err(StatusError::unavailable(format!(
-                                "count the profiles of {tenant}: {}",
+                                "cannot count the profiles of {tenant} for its usage report: {}",
                                 format_error_chain(&error)
                             )));
                         }

@@ -12,7 +12,8 @@ use super::statement::{DayUsage, PendingRemoval};
 use crate::changes::to_status;
 
 impl BlockCounter<'_> {
-    /// Updates `usage` from `blocks`, the live blocks of the day. Nothing is read if the blocks are the same as at the last count.
+    /// Counts the day's profiles again, and updates `usage`. `blocks` are the blocks that the catalog lists for that day. Nothing is read
+    /// if they are the same as at the last count.
     pub(super) async fn recount_day(
         &self,
         tenant: &TenantId,
@@ -21,14 +22,14 @@ impl BlockCounter<'_> {
         usage: &mut DayUsage,
     ) -> Result<(), StatusError> {
         let digest = blocks.iter().fold(0, |digest, block| digest ^ block.ulid.random() as u64);
-        // An estimate is counted again, because its damaged block may have been restored since.
+        // Skip an unchanged day, unless its count is an estimate. The damaged block that made it an estimate may have been restored since.
         if usage.digest == digest && !usage.is_estimate {
             return Ok(());
         }
         usage.digest = digest;
 
-        // If 10 profiles have expired and 3 have arrived, one count would show 7 removed profiles, and the 3 would not be billed. So the
-        // day is first counted together with the removed blocks, whose files stay for `catalog.delete-delay`.
+        // Suppose that 10 profiles have expired and 3 have arrived. A single count would show 7 removed profiles, and the 3 would not be
+        // billed. So first count the day together with the removed blocks, whose files stay for `catalog.delete-delay`.
         let removed = usage.removal.as_ref().map(|removal| removal.list_hiding_blocks(blocks)).unwrap_or_default();
         if !removed.is_empty() {
             let removed_blocks = self.read_descriptions(tenant, &removed).await?;
@@ -59,7 +60,8 @@ impl BlockCounter<'_> {
 }
 
 impl PendingRemoval {
-    /// Returns the state to store for the next count, or `None` if none of the day's `blocks` is in `leaving`.
+    /// Records which of a day's `blocks` are about to be removed, for the next usage count. `leaving` has the ids of all blocks that are
+    /// about to be removed. Returns `None` if the day has none of them.
     pub(super) fn from_blocks(leaving: &BTreeSet<Ulid>, blocks: &[&BlockMeta]) -> Option<Self> {
         let live = BTreeSet::from_iter(blocks.iter().map(|block| block.ulid).filter(|block| leaving.contains(block)));
         let mut log_ends = BTreeMap::<String, u64>::new();
@@ -70,8 +72,8 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since the last count. The list is empty unless new profiles have arrived too, which the removal
-    /// could mask.
+    /// Returns the blocks that were removed since the last usage count, but only if new profiles have arrived too. In that case, the
+    /// removal would hide the new profiles from a simple count.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
         let has_new_profiles = ranges.any(|range| self.log_ends.get(&range.log).is_none_or(|end| range.to > *end));

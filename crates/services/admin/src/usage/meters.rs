@@ -18,7 +18,7 @@ use crate::service::Admin;
 use crate::token_uses::USES_FOLDER;
 
 const FOLDER: &str = "admin/meters/";
-/// How many days saved meters are kept. Compactors must copy them into the monthly statements within this time.
+/// How many days saved usage counters are kept. Compactors must copy them into the monthly usage statements within this time.
 const KEPT_DAYS: i64 = 7;
 const READS_AT_ONCE: usize = 8;
 
@@ -39,7 +39,8 @@ impl Admin {
         days
     }
 
-    /// Saves the meters and token uses that have changed. `saved` holds the hash of each object's last saved content.
+    /// Saves this process's usage counters and the last use of each token, if they have changed. `saved` holds the hash of each object's
+    /// last saved content.
     pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
         let mut objects = BTreeMap::from_iter(
             self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), to_json(own))),
@@ -107,7 +108,7 @@ impl Admin {
         Ok(Arc::clone(&sums[&day].1))
     }
 
-    /// Deletes the saved meters that are more than `KEPT_DAYS` older than `day`.
+    /// Deletes the saved usage counters that are more than `KEPT_DAYS` older than `day`.
     pub(crate) async fn delete_old_meters(&self, day: i64) -> Result<(), StatusError> {
         let keys = self.bucket.list(FOLDER).await.map_err(to_status)?.into_iter().map(|entry| entry.key);
         let old = Vec::from_iter(keys.filter(|key| day_of(key).is_some_and(|own| own < day - KEPT_DAYS)));

@@ -16,10 +16,10 @@ use super::statement::{DayUsage, FOLDER, Month, PendingRemoval, Statement, to_da
 use crate::changes::to_status;
 use crate::service::Admin;
 
-/// The time after the end of a day by which its rows are in merged blocks and its meters are saved.
+/// How long after the end of a day its usage can still change. By then, its rows are in merged blocks and its usage counters are saved.
 const SETTLING_MS: i64 = 4 * HOUR_MS;
 
-/// The parameters of one usage count, which apply to each month that it updates.
+/// The parameters of one run that counts a tenant's usage. They apply to each month that the run updates.
 #[derive(Clone, Copy, Debug)]
 struct Count<'a> {
     /// The usage counters of all days before `end_day` that are still stored.
@@ -56,7 +56,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Counts the days before `end_day` in the months that have blocks or meters, and the bytes that are stored today.
+    /// Counts a tenant's usage on the days before `end_day`, and the bytes that it stores today. Only months that have blocks or usage
+    /// counters are updated.
     pub(crate) async fn count_days(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
         let months = self.list_active_months(tenant, meters).await?;
         self.count_months(tenant, months, Count { meters, end_day, occasion: Occasion::Routine }).await
@@ -72,7 +73,8 @@ impl Admin {
         self.count_months(tenant, months, count).await
     }
 
-    /// Counts only the months that `blocks` cover, so that the cost of removing blocks does not grow with the age of the installation.
+    /// Counts a tenant's usage before or after `blocks` are removed. Only the months that these blocks cover are counted, so the cost does
+    /// not grow with the age of the installation.
     async fn count_leaving(
         &self,
         tenant: &TenantId,
@@ -111,7 +113,8 @@ impl Admin {
         let life = &self.deps.directory.life_of(tenant);
         for month in months {
             let update = |before: Statement| async move {
-                // The catalog is read after the statement, so that a statement never goes back to an older version of the catalog.
+                // Read the catalog after the monthly usage statement. The count then never uses an older catalog version than the previous
+                // count did.
                 let state = self.deps.catalog.load_without_listing(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
@@ -162,7 +165,7 @@ impl Admin {
 }
 
 impl Occasion<'_> {
-    /// Returns the blocks whose removal is still pending after this count.
+    /// Returns the blocks that are still about to be removed after this usage count. `before` is what the previous count recorded.
     fn list_leaving(self, before: Option<PendingRemoval>) -> BTreeSet<Ulid> {
         let mut leaving = before.unwrap_or_default().blocks;
         match self {

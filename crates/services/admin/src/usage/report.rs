@@ -39,7 +39,7 @@ impl Admin {
         grouping: Grouping,
     ) -> Result<Vec<UsageRow>, StatusError> {
         let directory = &self.deps.directory;
-        // The directory is needed to distinguish the current tenant from removed tenants with the same name.
+        // The list of tenants must be readable, because it distinguishes the current tenant from removed tenants with the same name.
         directory.state.read().check()?;
         let meters = self.read_meters(month.days(), only).await?;
         let mut rows = Vec::new();
@@ -62,7 +62,8 @@ impl Admin {
                 let is_damaged = statement.is_none();
                 let is_earlier_life = life.number < directory.life_of(&life.tenant).number;
                 let mut own = to_rows(life, month, statement.unwrap_or_default(), &meters, grouping);
-                // Add an empty row for a damaged statement, so that the tenant does not silently disappear from the report.
+                // If the tenant's stored usage for the month is damaged, add an empty row, so that the tenant does not silently disappear
+                // from the report.
                 own.extend((is_damaged && own.is_empty()).then(UsageRow::default));
                 rows.extend(own.into_iter().map(|row| UsageRow {
                     tenant: life.tenant.to_string(),
@@ -82,7 +83,7 @@ impl Admin {
         Ok(rows)
     }
 
-    /// Reads a tenant's statement for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
+    /// Reads a tenant's stored usage for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
     async fn read_statement(&self, month: Month, life: &TenantLife) -> Result<Option<Statement>, StatusError> {
         match self.deps.directory.statements(month, life).newest(&life.tenant).await {
             Err(error) if error.code == ErrorCode::DataLoss => {

@@ -1,7 +1,7 @@
 //! Keeps restored profiles out of the bill. They were billed when they were pushed.
 //!
-//! Once blocks are merged, a count cannot distinguish restored profiles from new ones. So a restore records in advance how many profiles it
-//! will add for each day and service, and the next count marks that increase as restored.
+//! Once blocks are merged, counting their profiles cannot distinguish restored profiles from new ones. So a restore records in advance how
+//! many profiles it will add for each day and service. The next usage count marks that increase as restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct RestoreCredit {
     directory: Arc<Directory>,
     catalog: Arc<CatalogStore>,
     life: TenantLife,
-    /// The days for which this restore has already announced a block.
+    /// The days for which this restore has already recorded the profiles of a block.
     begun_days: BTreeSet<i64>,
 }
 
@@ -49,7 +49,7 @@ impl RestoreCredit {
             let times = [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns()];
             let failed = |error| {
                 StatusError::unavailable(format!(
-                    "count the profiles of a restored block: {}",
+                    "cannot count the profiles of a restored block: {}",
                     format_error_chain(&error)
                 ))
             };
@@ -81,25 +81,25 @@ impl RestoreCredit {
 }
 
 impl DayUsage {
-    /// Prepares the day so that the next count sees the restored profiles as an increase. `stored` has the profiles per service before the
-    /// restore.
+    /// Brings the day's profile counts up to date before a restore, so that the next usage count sees the restored profiles as an increase.
+    /// `stored` has the current number of profiles per service.
     fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
-        // A statement shortens long service names and pools the services above its limit. Apply the counts to a copy, so that they get the
-        // same names.
+        // The stored usage shortens long service names, and combines the services that exceed its limit into one entry. Apply the counts to
+        // a copy first, so that they get the same names.
         let mut counted = self.clone();
         counted.set_stored(stored.clone());
         for (name, service) in &mut self.services {
             let now = counted.services[name].stored_profiles;
-            // These profiles were lost after the last count, so record them as removed. If a removal is pending, the count after it records
-            // them instead.
+            // Fewer profiles are stored than at the last usage count, so record the difference as removed. If blocks are being removed
+            // right now, the count that follows their removal records it instead.
             if now < service.stored_profiles && self.removal.is_none() {
                 service.removed_profiles += service.stored_profiles - now;
                 service.stored_profiles = now;
             }
-            // Account for profiles that an earlier restore has added. New pushes are left to the next full count, which also reads the
-            // meters.
+            // Account for profiles that an earlier restore has added. Newly pushed profiles are left to the next full usage count, which
+            // also reads the usage counters.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
-            // Profiles that are still announced were never added, because that restore was interrupted.
+            // If an earlier restore recorded more profiles than it added, it was interrupted. Stop expecting the rest.
             service.restoring_profiles = 0;
         }
         self.digest = 0;

@@ -51,7 +51,7 @@ impl std::fmt::Display for Month {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Statement {
-    /// The usage counters of all days before this day have been copied into the statement.
+    /// The in-memory usage counters of all days before this day have been copied into this monthly record.
     pub(super) metered_before: i64,
     /// The usage of each day, by date.
     pub(super) days: BTreeMap<String, DayUsage>,
@@ -62,10 +62,12 @@ pub(super) struct DayUsage {
     /// A hash of the day's block ids, so that a day whose blocks are unchanged is not counted again.
     pub(super) digest: u64,
     pub(super) has_stored_bytes: bool,
-    /// Whether the profile count of a damaged block was taken from the catalog, which also counts duplicates.
+    /// Whether the day's profile count is an estimate. For a damaged block, the number comes from the catalog, which also counts
+    /// duplicates.
     #[serde(default)]
     pub(super) is_estimate: bool,
-    /// Whether a count could not distinguish removed profiles from new ones, so that some new profiles may never be counted.
+    /// Whether the day's profile count may be too low. That happens if profiles were removed and others arrived between two counts, and the
+    /// two could not be distinguished.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_lack_profiles: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -77,9 +79,10 @@ pub(super) struct DayUsage {
 /// could not separate new profiles from removed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct PendingRemoval {
-    /// The blocks that are about to be removed or rewritten. They were live at the last count.
+    /// The blocks that are about to be removed or rewritten. The catalog still listed them at the last usage count.
     pub(super) blocks: BTreeSet<Ulid>,
-    /// For each log, the last segment that the day's blocks covered at the last count. A block with a later segment has new profiles.
+    /// For each write-ahead log, the last segment that the day's blocks covered at the last usage count. A block with a later segment has
+    /// new profiles.
     pub(super) log_ends: BTreeMap<String, u64>,
 }
 
@@ -109,14 +112,14 @@ impl DayUsage {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct ServiceUsage {
-    /// The profiles that were in blocks at the last count.
+    /// The number of profiles that were in blocks when the usage was last counted.
     pub(super) stored_profiles: u64,
-    /// The profiles that a delete or the retention had removed before the last count.
+    /// The number of profiles that a delete request or the retention had removed when the usage was last counted.
     pub(super) removed_profiles: u64,
     /// The stored or removed profiles that came from a backup, and are not billed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restored_profiles: u64,
-    /// The profiles that a restore has announced, but that no count has found yet.
+    /// The number of profiles that a restore has said it will add, but that no usage count has found in blocks yet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restoring_profiles: u64,
     pub(super) stored_bytes: u64,
@@ -125,7 +128,8 @@ pub(super) struct ServiceUsage {
 }
 
 impl ServiceUsage {
-    /// Marks as restored as many of the `gained` profiles as a restore has announced, and returns their number.
+    /// Handles an increase of `gained` profiles: marks them as restored, up to the number that a restore has said it will add. Returns how
+    /// many were marked.
     pub(super) fn note_restored(&mut self, gained: u64) -> u64 {
         let arrived = self.restoring_profiles.min(gained);
         self.restoring_profiles -= arrived;

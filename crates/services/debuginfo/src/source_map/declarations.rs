@@ -1,6 +1,7 @@
 //! Finds the name of a function in the source text that is embedded in a source map.
 //!
-//! The minifier of Next.js drops the name of a function that is used once, and then no position of the map has that name.
+//! This is needed because the minifier of Next.js drops the name of a function that is used only once. The map's list of positions then
+//! lacks that name too.
 
 /// Only this many bytes of a line are searched for a declaration, so that long minified lines stay cheap.
 const WIDTH_MAX: usize = 200;

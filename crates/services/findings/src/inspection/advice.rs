@@ -1,4 +1,4 @@
-//! Applies the rules of known waste to the last hour of a service.
+//! Checks the last hour of a service's profiles for known patterns of wasteful code.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
 use flamelake_analysis::waste::{CORES_MIN, Waste, find_waste};

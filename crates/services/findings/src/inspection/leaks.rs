@@ -14,8 +14,8 @@ use crate::reader::{ProfiledFleet, run_blocking};
 const LEAKS_MAX: usize = 3;
 
 impl Inspection<'_> {
-    /// Whether the service needs a leak check outside the regular schedule: it has never had one, or the time announced
-    /// for its first check has come.
+    /// Whether the service needs a leak check outside the regular schedule. That is the case if it has never had one, or if the last check
+    /// came too early and enough profiles should exist by now.
     pub(super) fn awaits_leak_check(&self) -> bool {
         match self.known.leak_coverage.get(&service_key(self.service)) {
             None => self.inventory.can_show_leaks(),
@@ -36,7 +36,7 @@ impl Inspection<'_> {
             self.find_blocked(&profiled, changes).await?;
             coverages.push(LeakCoverage::All);
         }
-        // Record the lowest coverage among the service's profile types.
+        // Record which leaks this check could have detected. If the service's profile types differ in that, record the weakest result.
         if let Some(least) = coverages.into_iter().min() {
             changes.push(DocumentChange::LeaksChecked(service_key(self.service), least));
         }

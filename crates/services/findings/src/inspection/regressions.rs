@@ -12,12 +12,12 @@ use super::{Inspection, InspectionTrigger, route_by, to_scope};
 use crate::document::{DocumentChange, StoredFinding};
 use crate::reader::{ProfiledFleet, select_service};
 
-/// Changes without a release are looked for this often. Open regressions are measured every hour.
+/// How often to search for regressions that did not come with a new release. Regressions that are already open are measured every hour.
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
-/// How far back the search reads. It covers the history before a change, and the time in which the previous version may
-/// have stopped.
+/// How far back the search for regressions reads. It covers the earlier profiles with which a change is compared, and the time in which the
+/// previous version may have stopped.
 const LOOK_BACK_MS: i64 = HISTORY_MS + 2 * HOUR_MS;
-/// Once a day, the search reaches this far back, to find drifts.
+/// Once a day, the search for regressions reaches this far back, to find costs that grow gradually.
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
 
 impl Inspection<'_> {
@@ -44,15 +44,15 @@ impl Inspection<'_> {
             self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
             until_ms,
         );
-        // A version that awaits its verdict may have stopped, and so may its whole service. It is then missing from the
-        // recent inventory, so list the whole window.
+        // A version that awaits its verdict may have stopped running, and so may its whole service. It is then missing from the list of
+        // recent versions, so list the versions of the whole search range.
         let inventory = match due.keys().all(|rollout| self.inventory.rollouts.contains(rollout)) {
             true => self.inventory.clone(),
             false => self.reader.list_services(&selector, window).await?.remove(self.service).unwrap_or_default(),
         };
         let time = if inventory.types.contains_key(&Subject::Cpu) { Subject::Cpu } else { Subject::Wall };
         for subject in [time, Subject::Allocations] {
-            // CPU or wall time is checked first. If that check has failed or must wait, allocations need not be
+            // CPU or wall time is checked first. If that check has found a regression or needs more profiles, allocations need not be
             // checked.
             let is_settled = |it: &RolloutResult| {
                 matches!(it.rollout.outcome, RolloutOutcome::Fail(_) | RolloutOutcome::Open(NoVerdictReason::TooYoung))

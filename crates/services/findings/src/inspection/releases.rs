@@ -1,4 +1,5 @@
-//! Determines which releases are due for a check, and combines their outcomes in each environment into verdicts.
+//! Determines which releases of a service are due to be checked for regressions. Combines the results from each environment into a verdict
+//! on the release.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +14,18 @@ use crate::document::{DocumentChange, StoredRelease};
 /// attempts.
 const ATTEMPTS_MAX: u32 = 4;
 const RETRY_MS: i64 = 15 * MINUTE_MS;
-/// A release has the first of these verdicts that any environment has.
+/// The verdicts in order of precedence. A release gets the first one in this list that any of its environments has.
 const PRECEDENCE: [Verdict; 4] = [Verdict::Fail, Verdict::Pending, Verdict::Pass, Verdict::NotJudged];
 
 /// Maps each version and environment that is due for a check to its outcomes, one per measurement.
 pub(super) type DueRollouts = BTreeMap<(String, String), Vec<RolloutResult>>;
 
-/// The outcome of a rollout for one measurement, such as CPU time.
+/// The result of checking one version in one environment (a rollout) for one measurement, such as CPU time.
 pub(super) struct RolloutResult {
     pub(super) subject: Subject,
     pub(super) profile_type: String,
     pub(super) rollout: Rollout,
-    /// The summary of the finding if the rollout has failed, and otherwise empty.
+    /// The summary of the regression if this version has one in this environment, and otherwise empty.
     pub(super) summary: String,
 }
 
@@ -41,14 +42,14 @@ impl Inspection<'_> {
             let Some(stored @ StoredRelease { release, .. }) = self.known.find_release(self.service, version) else {
                 return true;
             };
-            // A refresh re-judges only releases that began within its range, because it does not read the history of
-            // earlier ones.
+            // A check that a client has requested judges a release again only if it began within the requested range. That check does not
+            // read the profiles before earlier releases.
             let is_again = |verdict: Verdict, since_ms: i64| {
                 is_due(stored) && !verdict.is_final() || is_refresh && since_ms >= self.span.from_ms
             };
             match release.environments.iter().find(|it| it.name == *name) {
                 Some(here) => is_again(here.verdict, here.since_ms),
-                // Release 0.1.3 stored one verdict for all environments.
+                // Flamelake 0.1.3 stored one verdict for all environments.
                 None => !release.environments.is_empty() || is_again(release.verdict, release.since_ms),
             }
         };
@@ -63,14 +64,15 @@ impl Inspection<'_> {
         due.into_iter().map(|rollout| (rollout, Vec::new())).collect()
     }
 
-    /// Returns when the oldest rollout without a verdict began, or the start of the checked span if that is earlier.
+    /// Returns the earliest time at which a version that still awaits its verdict began to run in an environment. Returns the start of the
+    /// checked time range if that is earlier.
     pub(super) fn find_oldest_pending_ms(&self) -> i64 {
         let environments = self.list_known().flat_map(|stored| &stored.release.environments);
         environments.filter(|it| it.verdict == Verdict::Pending).map(|it| it.since_ms).fold(self.span.from_ms, i64::min)
     }
 
-    /// Turns the outcomes of the due rollouts into changes of their releases. If the queries ended with a `failure`,
-    /// rollouts without an outcome are postponed.
+    /// Turns the results for each checked version and environment into changes to the stored releases. If the queries ended with a
+    /// `failure`, versions without a result are checked again later.
     pub(super) fn give_verdicts(&self, due: &DueRollouts, failure: Option<&StatusError>) -> Vec<DocumentChange> {
         let mut releases: BTreeMap<&str, StoredRelease> = BTreeMap::new();
         for ((version, name), judged) in due {
@@ -86,7 +88,7 @@ impl Inspection<'_> {
             let now_ms = self.span.until_ms;
             let is_aborted =
                 judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
-            // The pause between checks grows with the age of the release, which limits their number.
+            // The pause between checks grows with the age of the release, which limits the number of checks.
             let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + JUDGED_AFTER_MS);
             if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
                 // The message of the error may name blocks and cluster members, so it is only logged.
@@ -164,7 +166,8 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
     }
 }
 
-/// Sets the evidence of a release from the measurement that failed, or else from the first one that was compared.
+/// Sets the evidence of a release: the two sets of profiles that were compared. They come from the measurement that regressed, or else from
+/// the first one that was compared.
 fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
     let mut compared: Vec<_> = judged.iter().filter_map(|it| Some((it, it.rollout.compared.as_ref()?))).collect();
     compared.sort_by_key(|(it, _)| !matches!(it.rollout.outcome, RolloutOutcome::Fail(_)));

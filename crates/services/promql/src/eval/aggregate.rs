@@ -110,8 +110,8 @@ fn reduce_groups(
     Ok(result.finish())
 }
 
-/// Evaluates `topk` or `bottomk`: keeps the largest or smallest series of each group at each step, with their labels. `counts` has one k
-/// per step.
+/// Evaluates `topk` or `bottomk`: keeps the k largest or smallest series of each group at each evaluation time, with their labels. `counts`
+/// has one k per evaluation time.
 fn select_k(
     evaluator: &Evaluator<'_>,
     series: &[Series],

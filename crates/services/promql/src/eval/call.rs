@@ -10,8 +10,8 @@ use crate::eval::{Evaluator, SamplePart};
 use crate::functions::Body;
 use crate::values::{Series, Steps, Value, Vector, execution_error};
 
-/// Maximum length of the replacement in `label_replace`. Together with `SOURCES_MAX`, the maximum number of labels in `label_join`, it
-/// limits how much one call can enlarge a label value.
+/// Maximum length of the replacement in `label_replace`. It limits how much one call can enlarge a label value. `SOURCES_MAX` does the same
+/// for `label_join`, by limiting its number of source labels.
 const REPLACEMENT_BYTES_MAX: usize = 1024;
 const SOURCES_MAX: usize = 64;
 
@@ -130,7 +130,8 @@ fn to_scalar(vector: &Vector, steps: Steps) -> Vec<f64> {
     (0..steps.count).map(at).collect()
 }
 
-/// Returns 1 at each step that is not `present`, with the labels from the selector's equality matchers.
+/// Evaluates `absent`: returns 1 at each evaluation time for which `present` is false. The result has the labels from the selector's
+/// equality matchers.
 fn absent(evaluator: &Evaluator<'_>, expr: &Expr, present: Vec<bool>) -> Result<Vector, StatusError> {
     let labels = match expr.without_parens() {
         Expr::Instant(selector) | Expr::Range(selector, _) => labels_of(&selector.matchers),
@@ -150,7 +151,8 @@ fn labels_of(matchers: &[Matcher]) -> Labels {
     Labels::from_pairs(alone.map(|matcher| (matcher.name(), matcher.value())))
 }
 
-/// Sorts by the value at the first step, because only instant queries have an order. NaN sorts last.
+/// Sorts the series by their value at the first evaluation time. That is enough, because only the result of an instant query has an order.
+/// NaN sorts last.
 fn sort(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result<Vector, StatusError> {
     let Vector { mut series, .. } = vector;
     let key = |series: &Series| series.values.first().copied().flatten().unwrap_or(f64::NAN);
@@ -180,7 +182,7 @@ fn label_replace(
     let rule = RelabelConfig {
         source_labels: vec![source.to_owned()],
         regex: regex.to_owned(),
-        // Escape `$`: a rule expands capture groups in its target label, but `label_replace` must not.
+        // Escape `$`, because a relabelling rule expands capture groups in its target label, but `label_replace` must not.
         target_label: target.replace('$', "$$"),
         replacement: replacement.to_owned(),
         ..RelabelConfig::default()

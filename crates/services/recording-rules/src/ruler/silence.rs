@@ -1,7 +1,9 @@
-//! Skips the windows of a tenant that has no profiles. No rule can have a value then, so the rules are neither read nor evaluated.
+//! Skips the evaluation of recording rules for a tenant that has no profiles. No rule can have a value then, so the rules are neither read
+//! nor evaluated.
 //!
-//! Each window gets a check that does not use the bucket. Such windows are only presumed to be empty. From time to time, one check against
-//! the newest catalog confirms them all. If any check finds profiles, every window since the last confirmed one is evaluated as usual.
+//! For each time window, a cheap check looks for profiles without using the bucket. That check can miss profiles, so the window is only
+//! *presumed* to be empty. From time to time, one check against the newest catalog *confirms* all these windows. If any check finds
+//! profiles, every window since the last confirmed one is evaluated as usual.
 
 use std::time::Duration;
 
@@ -12,23 +14,25 @@ use flamelake_model::recording_rule::is_static_id;
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;
 
-/// Windows that are presumed empty are confirmed against the catalog after this time, or after half of
-/// `recording-rules.catch-up` if that is shorter.
+/// Time windows that a cheap check found empty are checked again in the catalog after this time. Half of `recording-rules.catch-up` applies
+/// if that is shorter.
 const PRESUMED_MS_MAX: i64 = 15 * 60_000;
 
-/// The times up to which a tenant's windows are confirmed and presumed to be empty, in Unix milliseconds.
+/// Tracks a tenant without profiles, with two times in Unix milliseconds. Up to one, the catalog has confirmed that there are no profiles.
+/// Up to the other, only a cheap check has found none.
 #[derive(Debug)]
 pub(super) struct Silence {
     confirmed_ms: i64,
     presumed_ms: i64,
     /// The number of rules in the last evaluated window.
     rules: u64,
-    /// The ids of the rules in that window that come from the configuration.
+    /// The ids of the rules from the configuration in the last evaluated time window.
     static_ids: Vec<String>,
 }
 
 impl Silence {
-    /// Starts tracking after an empty window that ended at `end_ms` and had these outcomes.
+    /// Starts tracking a tenant without profiles. Its last time window was empty and ended at `end_ms`, and `outcomes` are the results of
+    /// its rules.
     pub(super) fn since(end_ms: i64, outcomes: &[RuleOutcome]) -> Self {
         let static_ids = outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_static_id(id)).collect();
         Self { confirmed_ms: end_ms, presumed_ms: end_ms, rules: outcomes.len() as u64, static_ids }
@@ -50,8 +54,8 @@ impl Ruler {
         let interval_ms = self.schedule.interval_ms;
         let end_ms = self.schedule.newest_due_ms(self.now_ms());
         if end_ms > silence.presumed_ms {
-            // Confirm early enough that these windows can still be evaluated within the catch-up period if they turn
-            // out to have profiles.
+            // Check the catalog early enough. If the skipped time windows turn out to have profiles, they must still be within
+            // `recording-rules.catch-up`, so that they can be evaluated.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
             let query =

@@ -20,7 +20,8 @@ const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 const ANONYMOUS: [&str; 6] =
     ["(anonymous)", "(anonymous function)", "<anonymous>", "<lambda>", "{closure}", "<genexpr>"];
 
-/// The memory charged per tree node. A small file can expand to a large tree, so the request is charged as the tree grows.
+/// The memory that is reserved per tree node. A small file can expand to a large tree, so memory is reserved from the request's budget as
+/// the tree grows.
 const NODE_BYTES: usize = 64;
 const NODES_CHARGED: usize = 1 << 12;
 /// The timeout for applying a stack filter. It needs its own limit, because a blocking thread cannot be cancelled.
@@ -72,7 +73,7 @@ pub(super) fn build(
         out[at].api_name = if is_alone { kind } else { format!("{}:{kind}", out[at].profile_type.name) };
     }
     if out.is_empty() {
-        return Err(StatusError::invalid_argument("the file holds no samples"));
+        return Err(StatusError::invalid_argument("the file holds no samples: upload a profile that is not empty"));
     }
     Ok(out)
 }
@@ -108,7 +109,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
             let value = frame.sample_values[sample * columns + column];
             names.path(*stack, &mut path);
             if value > 0 && !path.is_empty() {
-                // Charge in advance, assuming that every frame of the stack adds a node.
+                // Reserve memory in advance, assuming that every frame of the stack adds a node.
                 if let Some(more) = (tree.len() + path.len()).checked_sub(charged).filter(|more| *more > 0) {
                     let more = more.max(NODES_CHARGED);
                     memory.take(more * NODE_BYTES)?;

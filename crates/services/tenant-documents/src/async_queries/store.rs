@@ -123,7 +123,7 @@ impl Store {
         Ok(Some(heartbeat.beat_at_ms))
     }
 
-    /// Deletes a query that was registered but then not admitted.
+    /// Deletes a query that was registered in the bucket, but then rejected by the tenant's limits.
     pub(super) async fn withdraw(&self, tenant: &TenantId, id: &Id) {
         if let Err(error) = self.bucket.delete(&key(tenant, id, RUN)).await {
             let error = &error as &dyn std::error::Error;

@@ -1,4 +1,5 @@
-//! Caches the settings that override which packages count as a service's own code, so that queries need not read them from the bucket.
+//! Caches the settings that say which packages are a service's own code, as opposed to libraries, so that queries need not read them from
+//! the bucket.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::Settings;
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 type Corrections = Arc<BTreeMap<String, StackFilter>>;
-/// The cached own-code settings of recently queried tenants, each with its expiry time.
+/// For each recently queried tenant, its cached settings of which packages are its own code and not libraries, with the entry's expiry
+/// time.
 pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Corrections)>>>;
 
 #[async_trait]

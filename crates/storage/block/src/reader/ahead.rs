@@ -39,7 +39,7 @@ pub struct ReadRequirements {
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SampleNeeds {
-    /// The query needs only sums. It calls [`BlockReader::summed`], which can use rollups.
+    /// The query needs only the sum per stack. It calls [`BlockReader::summed`], which can use precomputed sums (rollups).
     Summed,
     /// The query needs the samples of each profile. It calls [`BlockReader::samples`] with these columns.
     Each(SampleColumns),
@@ -150,15 +150,16 @@ impl BlockReader {
         Ok(bytes)
     }
 
-    /// Prefetches the rows of `parts` (ascending) that can be located from `block.json` alone, from all needed tables at once. The samples
-    /// of a time range can be located only afterwards: see [`plan_samples`](Self::plan_samples).
+    /// Prefetches the rows of the partitions `parts`, which must be ascending, from all needed tables at once. It fetches only rows that
+    /// can be located from `block.json` alone. The samples of a time range can be located only afterwards: see
+    /// [`plan_samples`](Self::plan_samples).
     #[boxed]
     pub async fn read_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
 
-    /// Whether the series, profiles and rollups of these partitions are cached, so that samples can be located by series and time. If so,
-    /// [`read_ahead`](Self::read_ahead) leaves the samples to [`plan_samples`](Self::plan_samples).
+    /// Whether the index of these partitions is cached: the lists of series, profiles and precomputed sums that locate samples by series
+    /// and time. If so, [`read_ahead`](Self::read_ahead) fetches no samples, and [`plan_samples`](Self::plan_samples) selects them.
     pub fn has_index(&self, parts: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
@@ -177,8 +178,8 @@ impl BlockReader {
         let has_index = self.has_index(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
-            // If the index is cached, leave the samples to `plan_samples`, which can select exactly the rows that are
-            // missing.
+            // If the lists of series and profiles are cached, fetch no samples here. `plan_samples` can then select exactly the rows that
+            // are missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
                 continue;
@@ -230,8 +231,8 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Prefetches the index for a query whose labels decide which partitions and samples it needs. The index consists of series, profiles
-    /// and rollups. If there are very many profiles, only the series are fetched, because they narrow down the profiles.
+    /// Prefetches the index (the lists of series, profiles and precomputed sums) for a query whose labels decide which partitions and
+    /// samples it needs. If there are very many profiles, only the series are fetched, because they narrow down which profiles are needed.
     #[boxed]
     pub async fn read_index_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
         let index = ReadRequirements { symbols: None, functions: false, ..needs };
@@ -316,8 +317,8 @@ impl BlockReader {
         Ok(missing)
     }
 
-    /// Whether all rows of a partition are read, regardless of the query's series and time range. `room` is the number of sample bytes that
-    /// can still be cached.
+    /// Whether a query reads all of a partition's rows in a table, regardless of its series and time range. `room` is the number of sample
+    /// bytes that can still be cached.
     fn reads_all_rows(
         &self,
         part: u16,
@@ -337,7 +338,8 @@ impl BlockReader {
     }
 }
 
-/// Subtracts the memory of these sample rows from `room`. Returns false, and leaves `room` unchanged, if they do not fit.
+/// Subtracts the memory of these sample rows from `room`, the free bytes of the cache. Returns false, and leaves `room` unchanged, if they
+/// do not fit.
 pub(super) fn try_reserve(room: &mut usize, rows: &Range<u64>) -> bool {
     let rest = room.checked_sub(sample_bytes(rows));
     *room = rest.unwrap_or(*room);

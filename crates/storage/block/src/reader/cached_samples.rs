@@ -12,8 +12,8 @@ use super::samples::{Piece, Samples, batches, emit_cached, in_memory, sample_byt
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// The cached stacks and values of each run, indexed like the runs of [`PartitionIndex`]. A run is a sequence of series
-/// with the same profile type.
+/// The cached stacks and values of a partition, with one entry per run. A run is a sequence of series with the same profile type, and
+/// [`PartitionIndex`] numbers the runs.
 #[derive(Debug, Default)]
 pub(super) struct SampleCache(OnceLock<Box<[OnceCell<Samples>]>>);
 
@@ -27,7 +27,7 @@ impl SampleCache {
         self.0.get().is_some_and(|runs| runs.iter().all(OnceCell::initialized))
     }
 
-    /// Whether the samples of a run of series are cached.
+    /// Whether the samples of a run (a sequence of series with the same profile type) are cached.
     pub(super) fn has(&self, run: usize) -> bool {
         self.0.get().and_then(|runs| runs.get(run)).is_some_and(OnceCell::initialized)
     }
@@ -75,8 +75,8 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Returns all stacks and values of a run of series from the cache. On a cache miss, they are read and cached if
-    /// `keep` is set and they fit. Otherwise the result is `None`.
+    /// Returns all stacks and values of a run (a sequence of series with the same profile type) from the cache. On a cache miss, they are
+    /// read and cached if `keep` is set and they fit. Otherwise the result is `None`.
     pub(super) async fn cached_samples(
         &self,
         part: u16,
@@ -96,7 +96,8 @@ impl BlockReader {
         self.cache_rows(part, Table::Samples, index, cell, rows, of_series).await
     }
 
-    /// Reads consecutive rows of a partition into `cell`, unless they do not fit in the cache. `of_series` gives the rows of each series.
+    /// Reads consecutive sample rows of a partition into the cache entry `cell`, unless they do not fit in the cache. `of_series` gives the
+    /// rows of each series.
     pub(super) async fn cache_rows<'c>(
         &self,
         part: u16,

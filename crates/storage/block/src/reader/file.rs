@@ -204,7 +204,7 @@ impl FetchedBytes {
         self.segments.iter().map(|(_, bytes)| bytes.len()).sum()
     }
 
-    /// Returns the bytes from `start` to the end of the segment that contains it.
+    /// Returns the bytes from the file offset `start` to the end of the fetched range that contains it.
     fn from(&self, start: u64) -> Result<Bytes, ParquetError> {
         let after = self.segments.partition_point(|(offset, _)| *offset <= start);
         let found = after.checked_sub(1).map(|at| &self.segments[at]);
@@ -214,7 +214,7 @@ impl FetchedBytes {
         });
         rest.ok_or_else(|| {
             ParquetError::General(format!(
-                "the Parquet decoder needs the byte at offset {start}, which was not fetched"
+                "the Parquet decoder needs the byte at offset {start}, which is outside the ranges that were fetched for this read"
             ))
         })
     }

@@ -18,17 +18,17 @@ pub(super) const SERIES_COLUMNS: [&str; 6] =
 pub(super) const PROFILE_COLUMNS: [&str; 7] =
     ["time_ns", "profile_id", "duration_ns", "period", "total", "first_sample", "samples"];
 
-/// If the profile type changes so often that a partition has more runs of series than this limit, all its series are
-/// treated as one run.
+/// Maximum number of runs in a partition. A run is a sequence of series with the same profile type, and is cached as a unit. With more
+/// runs, all series of the partition are treated as one run.
 const RUNS_MAX: usize = 64;
 
-/// The series of a partition. Label queries need nothing else.
+/// The decoded list of a partition's series. It is enough to answer queries for label names and values.
 #[derive(Debug)]
 pub(super) struct SeriesIndex {
     pub(super) entries: Arc<[SeriesEntry]>,
     /// For each series, the factor by which its stored values are multiplied.
     scales: Vec<i64>,
-    /// The profiles of each series. The ranges are in order and cover the whole partition.
+    /// For each series, the range of its rows in the partition's list of profiles. The ranges are in order and cover the whole partition.
     ranges: Vec<Range<u32>>,
     /// The first series of each run, in order. A run is a sequence of series with the same profile type. The runs cover the whole
     /// partition.
@@ -105,12 +105,12 @@ impl<'a> PartitionIndex<'a> {
         self.series.runs.len()
     }
 
-    /// Returns the run that contains a series.
+    /// Returns the index of the run (a sequence of series with the same profile type) that contains a series.
     pub(super) fn run_of(self, series: u32) -> usize {
         self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
     }
 
-    /// Returns the series in a run.
+    /// Returns the series in a run, which is a sequence of series with the same profile type.
     pub(super) fn series_of(self, run: usize) -> Range<u32> {
         let end = self.series.ranges.len() as u32;
         let at = |run: usize| self.series.runs.get(run).copied().unwrap_or(end);
@@ -136,9 +136,10 @@ impl<'a> PartitionIndex<'a> {
     }
 }
 
-/// Returns the first series of each run of series with the same profile type. Series are sorted by labels, and
-/// `__profile_type__` sorts early, so equal types are adjacent unless label names begin with capitals. Many short runs
-/// are not worth caching separately, so they are treated as one run.
+/// Returns the first series of each run (a sequence of series with the same profile type).
+///
+/// Series are sorted by labels, and `__profile_type__` sorts early. So equal types are adjacent, unless label names begin with capitals.
+/// Many short runs are not worth caching separately, so they are treated as one run.
 fn runs_of_types(labels: &[Labels]) -> Vec<u32> {
     let mut starts = Vec::new();
     let mut last = None;

@@ -1,11 +1,11 @@
-//! A cache of the decoded samples of individual profiles and rollups, for profile types that are too large to be cached
-//! completely.
+//! A cache of the decoded samples of individual profiles and rollups (precomputed sums over time). It is used for profile types that are
+//! too large to be cached completely.
 //!
-//! The ends of a query's time range rarely coincide with the boundaries of rollups. The remaining profiles are few, but
-//! they are spread over the whole file, so reading them takes one request per service.
+//! The ends of a query's time range rarely coincide with the boundaries of rollups, so some profiles must be read individually. They are
+//! few, but they are spread over the whole file, so reading them takes one request per service.
 //!
-//! Entries are evicted only while a query is planned, and never while a query holds them. A query that is larger than
-//! the cache therefore cannot evict the entries that it has planned to use.
+//! Entries are evicted only while a query is planned, and never while a query holds them. A query that is larger than the cache therefore
+//! cannot evict the entries that it has planned to use.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,8 +36,8 @@ pub(super) struct PieceCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The entries, keyed by their origin and first row. Each entry consists of complete profiles, and entries do not
-    /// overlap.
+    /// The entries, keyed by the table and partition that they were read from, and by their first row. Each entry consists of complete
+    /// profiles, and entries do not overlap.
     entries: BTreeMap<(PieceOrigin, u64), Entry>,
     bytes: usize,
     /// A logical clock for the LRU order. It advances with each lookup.
@@ -101,7 +101,8 @@ impl PieceCache {
         lookup
     }
 
-    /// Copies the samples of a piece into the cache, unless there is no room or another query has already cached some of these rows.
+    /// Copies the samples of consecutive profiles into the cache, unless there is no room or another query has already cached some of these
+    /// rows.
     pub(super) fn insert(&self, origin: PieceOrigin, rows: Range<u64>, stacks: &[u32], values: &[i64]) {
         let bytes = entry_bytes(&rows);
         let mut state = self.state.lock();

@@ -1,4 +1,4 @@
-//! Splits a time range into the rollups that cover it and the remainder, which is read from single profiles.
+//! Splits a time range into the rollups (precomputed sums of samples) that cover it, and the remainder, which is read from single profiles.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::table::ROLLUP_STEPS_S;
 /// Columns of `rollups` that [`Rollups::decode`] needs.
 pub(super) const ROLLUP_COLUMNS: [&str; 5] = ["series", "step_s", "time_ns", "first_sample", "samples"];
 
-/// The rollups of a partition.
+/// The rollups of a partition. A rollup is the precomputed sum of one series' samples over a fixed time interval.
 #[derive(Debug)]
 pub(super) struct Rollups {
     /// The rollups, sorted by series, then by length (longest first), then by time.
@@ -29,7 +29,7 @@ pub(super) struct Rollup {
     step_s: u32,
     pub(super) time_ns: i64,
     end_ns: i64,
-    /// The first sample row, relative to the partition's first rollup sample.
+    /// The rollup's first row of summed samples, counted from the partition's first such row.
     first: u32,
     count: u32,
 }
@@ -41,7 +41,7 @@ impl Rollup {
     }
 }
 
-/// A time range, split into rollups and the gaps between them.
+/// A time range, split into the parts that rollups (precomputed sums) cover and the gaps between them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct RollupCover {
     pub(super) rollups: Vec<Rollup>,
@@ -163,7 +163,7 @@ impl<'a> SumSources<'a> {
     }
 }
 
-/// Presents each rollup as one profile at the start of its period.
+/// Converts each rollup (a precomputed sum) to a profile row whose timestamp is the start of the rollup's time interval.
 pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
     let profile = |rollup: &Rollup| ProfileRow {
         time_ns: rollup.time_ns,

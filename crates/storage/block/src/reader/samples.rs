@@ -16,7 +16,7 @@ use super::table_reader::Columns;
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     pub(super) stacks: Vec<u32>,
-    /// The sample values. The reader multiplies them by the scale of their series after decoding.
+    /// The sample values. They are stored divided by a factor per series (its scale), so the reader multiplies them by it after decoding.
     pub(super) values: Vec<i64>,
     /// The span id of each sample, or an empty vector if no sample has a span id.
     pub(super) spans: Vec<u64>,
@@ -33,7 +33,8 @@ pub(super) fn column_names(columns: SampleColumns) -> Vec<&'static str> {
 }
 
 impl Samples {
-    /// Decodes samples and checks that every stack is below `stack_count`. The caller must still multiply the values by the scale.
+    /// Decodes samples, and checks that every stack id is below `stack_count`. The caller must still multiply the values by the scale
+    /// factor of their series.
     pub(super) fn decode(columns: &Columns<'_>, wanted: SampleColumns, stack_count: u32) -> Result<Self, ReadError> {
         let stacks = columns.numbers::<UInt32Type>("stack")?;
         // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
@@ -81,7 +82,8 @@ impl Samples {
         });
     }
 
-    /// Passes a piece to `sink` and returns the number of its samples. `first` is the partition row at which `self` begins.
+    /// Passes a piece (consecutive profiles of one series) to `sink`, and returns the number of its samples. `first` is the row of the
+    /// partition at which `self` begins.
     pub(super) fn emit_piece(
         &self,
         first: u64,
@@ -157,7 +159,7 @@ pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<
     out
 }
 
-/// Returns the position of each piece in the decoded samples of its batch.
+/// For each piece (consecutive profiles of one series), returns the range that its samples have in the decoded batch.
 pub(super) fn piece_positions<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
     let mut end = 0;
     batch.iter().map(move |piece| {

@@ -1,5 +1,5 @@
-//! The last round of read-ahead, which fetches the samples of selected series in a time range. These samples can be
-//! located only after the profiles and rollups have been read.
+//! The last stage of prefetching, which fetches the samples of selected series in a time range. These samples can be located only after the
+//! lists of profiles and precomputed sums have been read.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub struct SamplePlan {
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
-    /// Bytes that are still available for caching complete profile types.
+    /// Bytes that are still available in the cache that holds all samples of a profile type.
     room: usize,
-    /// Bytes that the query will try to add to the piece cache.
+    /// Bytes that the query will try to add to the cache of individual profiles and precomputed sums.
     piece_bytes: usize,
 }
 
@@ -41,7 +41,7 @@ struct MissingRows {
 }
 
 impl SamplePlan {
-    /// Pins the cached parts of some pieces, and returns the rows that are not cached.
+    /// Looks up profiles in the cache. Protects the cached ones from eviction, and returns the sample rows of the others.
     fn missing(&mut self, reader: &BlockReader, origin: PieceOrigin, pieces: &[Piece<'_>]) -> Vec<Range<u64>> {
         let lookup = reader.pieces.look_up(origin, pieces);
         self.cached.extend(lookup.found.into_iter().map(|(_, cached)| cached));
@@ -50,7 +50,8 @@ impl SamplePlan {
         rows
     }
 
-    /// Returns the longest prefix of `parts` (ascending) whose samples can be fetched within `bytes_max`, but at least one partition.
+    /// Returns as many of the first partitions in `parts` as can have their samples fetched within `bytes_max`, but at least one. `parts`
+    /// must be ascending.
     #[boxed]
     pub async fn prefix_that_fits<'p>(
         &self,
@@ -72,7 +73,7 @@ impl SamplePlan {
         Ok(&parts[..least])
     }
 
-    /// Fetches the missing samples of `parts` (ascending).
+    /// Fetches the uncached samples of the partitions `parts`, which must be ascending.
     #[boxed]
     pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAhead, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
@@ -146,8 +147,9 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Like [`plan_samples`](Self::plan_samples), for a query that reads each time cell with
-    /// [`summed_service`](Self::summed_service) and needs individual series only for the gaps.
+    /// Like [`plan_samples`](Self::plan_samples), for a query that reads precomputed sums of whole services with
+    /// [`summed_service`](Self::summed_service), once per time interval in `cells`. Individual series are planned only for the times that
+    /// these sums do not cover.
     #[boxed]
     pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: TimeCells) -> Result<SamplePlan, ReadError> {
         let mut plan = SamplePlan { room: self.sample_room(), ..SamplePlan::default() };
@@ -167,7 +169,8 @@ impl BlockReader {
                     let more = self.missing_rows(part, series, from, to, SampleNeeds::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
-                    // All gaps reserve cache space for the same profile type, so count only the largest reservation.
+                    // Each uncovered time range reserves cache space for the same profile type. That space is needed only once, so count
+                    // only the largest reservation.
                     left = left.min(std::mem::replace(&mut plan.room, room));
                 }
             }

@@ -1,4 +1,5 @@
-//! Reads samples for callers that need only the sum per stack. Uses rollups where the block has them, and single profiles for the rest.
+//! Reads samples for callers that need only the sum per stack. Uses rollups (precomputed sums over time) where the block has them, and
+//! single profiles for the rest.
 
 use std::ops::Range;
 
@@ -14,13 +15,13 @@ use super::samples::{Piece, Samples, batches, emit_cached, piece_positions, piec
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// The rollup samples of a profile type and partition are cached as a whole up to this number of rows. Above it, only
-/// the rollups that queries read are cached.
+/// If the rollups (precomputed sums) of one profile type in a partition have at most this many rows, they are all cached together.
+/// Otherwise only the rollups that queries read are cached.
 const KEPT_SUMS_MAX: u64 = 256 * 1024;
 
 impl BlockReader {
-    /// Like [`samples`](Self::samples) without the optional columns, but uses rollups. Each rollup is passed to `sink` as one profile at
-    /// the start of its period. Rollups and profiles come in no particular order.
+    /// Like [`samples`](Self::samples) without the span and trace ids, but reads rollups (precomputed sums over time) where possible. Each
+    /// rollup is passed to `sink` as one profile at the start of its time interval. Rollups and profiles come in no particular order.
     pub async fn summed(
         &self,
         part: u16,
@@ -44,7 +45,8 @@ impl BlockReader {
                 None => self.emit_pieces(PieceOrigin::Rollups(part), Some(index), &pieces, sink).await?,
             }
         }
-        // Decode and cache a whole profile type only if no rollup applies, because only then does the query need most of it.
+        // Decode and cache all samples of the profile type only if no precomputed sum could be used. Only then does the query need most of
+        // them.
         self.emit_profiles(part, index, &rest, sums.is_empty(), sink).await
     }
 
@@ -53,7 +55,8 @@ impl BlockReader {
         rows.end - rows.start <= KEPT_SUMS_MAX
     }
 
-    /// Returns all stacks and values of a run's rollups, or `None` if they are too many to cache.
+    /// Returns all stacks and values of the precomputed sums of a run (a sequence of series with the same profile type). Returns `None` if
+    /// they are too many to cache.
     async fn cached_sums(
         &self,
         part: u16,
@@ -92,7 +95,7 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Passes pieces to `sink`: first the cached parts, then the rest, which is read and cached.
+    /// Passes the samples of some profiles to `sink`: first those in the cache, then the rest, which are read and cached.
     pub(super) async fn emit_pieces(
         &self,
         origin: PieceOrigin,

@@ -17,7 +17,8 @@ use crate::table::{PUSH_COLUMNS, Table};
 type Gaps = Vec<(TimestampNs, TimestampNs)>;
 
 impl BlockReader {
-    /// Returns a section of the table `pushes`, sorted by series, owner and time. It is decoded once and cached.
+    /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
+    /// their fields `series` and `owner`, and then by time. They are decoded once and cached.
     pub async fn pushes(&self, part: u16, section: Section) -> Result<&[PushRow], ReadError> {
         let (at, rows) = self.find_section(part, section)?;
         let read = || async {
@@ -46,8 +47,8 @@ impl BlockReader {
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
 
-    /// Like [`summed`](Self::summed), but sums all series of the service that have the profile type of `series`. Returns the time ranges
-    /// that the rollups do not cover, which the caller must read from single series.
+    /// Like [`summed`](Self::summed), but reads precomputed sums over all series of the service that have the same profile type as
+    /// `series`. Returns the time ranges that these sums do not cover, which the caller must read from single series.
     pub async fn summed_service(
         &self,
         part: u16,
@@ -82,8 +83,8 @@ impl BlockReader {
         let entries = &self.series_index(part).await?.entries;
         let type_of =
             |series: u32| entries.get(series as usize).and_then(|entry| entry.labels.get(label_name::PROFILE_TYPE));
-        // If the range includes the partition's first or last profile, widen it on that side. A rollup may then extend beyond the range,
-        // because it has no profiles there.
+        // If the range includes the partition's first or last profile, widen the range at that end. A precomputed sum that extends beyond
+        // the original range can then be used, because it has no profiles there.
         let (first_ms, last_ms) = time_range_ms(partition);
         let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
         let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();

@@ -182,7 +182,7 @@ pub(super) fn each_function(
     Ok(())
 }
 
-/// Computes each node's parent from the column `up`. The root is its own parent.
+/// Computes each node's parent from the column `up`, which holds the node's id minus its parent's id. The root is its own parent.
 fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
     let mut parents = columns.numbers::<UInt32Type>("up")?;
     for (node, up) in parents.iter_mut().enumerate() {

@@ -35,7 +35,7 @@ pub(super) struct TableReader {
     /// The first row of each row group, followed by the total number of rows.
     group_starts: Vec<u64>,
     whole: Option<FetchedBytes>,
-    /// The caches of decoded rows, one for each prefetch that is in use. See [`Windows`].
+    /// Caches of rows that were decoded ahead of need, one for each prefetch that is in use. See [`Windows`].
     windows: Mutex<Vec<Weak<Windows>>>,
 }
 
@@ -98,8 +98,8 @@ impl TableReader {
         self.file.bytes_to_fetch(plan.bytes)
     }
 
-    /// Registers prefetched rows for decoding in [windows](Windows). While the result is held, a read of a few of these
-    /// rows also decodes and caches the following rows.
+    /// Enables decoding ahead for prefetched rows (see [`Windows`]). While the result is held, a read of a few of these rows also decodes
+    /// and caches the following rows.
     pub(super) fn hold_windows(&self, columns: &[&'static str], rows: &[Range<u64>]) -> Arc<Windows> {
         let windows = Arc::new(Windows::new(columns.to_vec(), rows.to_vec()));
         let mut known = self.windows.lock();
@@ -134,8 +134,8 @@ impl TableReader {
         Ok(Columns { reader: self, names, batches })
     }
 
-    /// Reads rows from a cached window, or decodes a new window that begins with them. Returns `None` unless the rows
-    /// are a small part of a prefetched range.
+    /// Serves a small read from rows that were decoded ahead (a window). If none are cached, it decodes a new window that begins with the
+    /// requested rows. Returns `None` unless the rows are a small part of a prefetched range.
     async fn read_in_window(
         &self,
         columns: &[&str],
@@ -202,7 +202,7 @@ impl TableReader {
             roots
                 .iter()
                 .position(|field| field.name() == *name)
-                .ok_or_else(|| ParquetError::General(format!("column {name} is missing")))
+                .ok_or_else(|| ParquetError::General(format!("column {name} is missing from the Parquet file")))
         });
         let mask = ProjectionMask::roots(schema, indexes.collect::<Result<Vec<_>, _>>()?);
         let mut plan =

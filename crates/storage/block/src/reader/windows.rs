@@ -1,6 +1,6 @@
-//! Decodes the rows of small partitions in windows that span several partitions.
+//! Decodes the rows of small partitions in *windows*, which are ranges of rows that span several partitions.
 //!
-//! Many small partitions share one page. Decoding each partition separately would decompress that page again and again, which takes
+//! Many small partitions share one Parquet page. Decoding each partition separately would decompress that page again and again, which takes
 //! quadratic time in a block with many small services. A small read of prefetched rows therefore also decodes the following rows, and the
 //! next reads reuse them. This changes no result and fetches no additional bytes.
 
@@ -10,15 +10,15 @@ use std::ops::Range;
 use arrow_array::RecordBatch;
 use parking_lot::Mutex;
 
-/// Maximum number of rows in one decoded window.
+/// Maximum number of rows in a window, the range of rows that is decoded at once for several small reads.
 const WINDOW_ROWS: u64 = 4096;
-/// Maximum number of rows in a read that uses a window. Larger reads are decoded directly.
+/// A read of up to this many rows also decodes and caches the following rows. Larger reads decode only their own rows.
 const NARROW_ROWS_MAX: u64 = 512;
-/// Number of windows that are cached per table and core. Each core reads different partitions, and must not evict the window of another
-/// core.
+/// Number of decoded row ranges (windows) that are cached per table and CPU core. Each core reads different partitions, and must not evict
+/// the rows of another core.
 const WINDOWS_PER_CORE: usize = 2;
 
-/// The prefetched rows of one table, and the windows that have been decoded from them.
+/// The prefetched rows of one table, and a cache of the row ranges (windows) that have been decoded from them.
 #[derive(Debug)]
 pub(super) struct Windows {
     columns: Vec<&'static str>,
@@ -40,8 +40,8 @@ impl Windows {
         Self { columns, rows, decoded: Mutex::default() }
     }
 
-    /// Returns the window to decode for a read of `rows`. Returns `None` if the read is too large to benefit, or needs data that was not
-    /// prefetched.
+    /// Returns the larger range of rows to decode and cache for a read of `rows`. Returns `None` if the read is too large to benefit, or
+    /// needs data that was not prefetched.
     pub(super) fn window_for(&self, columns: &[&str], rows: &Range<u64>) -> Option<Range<u64>> {
         let after = self.rows.partition_point(|fetched| fetched.start <= rows.start);
         let fetched = after.checked_sub(1).map(|at| &self.rows[at]).filter(|fetched| rows.end <= fetched.end)?;

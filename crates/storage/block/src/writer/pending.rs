@@ -14,8 +14,8 @@ use parquet::errors::{ParquetError, Result};
 
 use super::column::{Column, labels_builder};
 
-/// Number of small batches that are concatenated into one. A single large partition fills its row group with fewer
-/// batches, so its rows are not copied.
+/// Number of small batches that are concatenated into one. A large partition fills its row group before it has this many batches, so its
+/// rows are not copied.
 const LOOSE_BATCHES_MAX: usize = 64;
 
 /// The batches of one row group. Each batch has all columns.
@@ -49,7 +49,7 @@ impl PendingRows {
         Ok(())
     }
 
-    /// Returns the pieces of each column, in order.
+    /// Returns the buffered data by column. Each column is a list of parts, in row order.
     pub(super) fn into_columns(self, fields: &Fields) -> Vec<Vec<Column>> {
         by_column(self.joined.into_iter().chain(self.loose), fields)
     }
@@ -77,7 +77,7 @@ fn by_column(batches: impl Iterator<Item = Vec<Column>>, fields: &Fields) -> Vec
     columns
 }
 
-/// Joins the pieces of a column. Runs and nulls keep their compact form if all pieces have it.
+/// Concatenates the parts of a column. If all parts are runs of equal values, or all are nulls, the result keeps that compact form.
 fn join(pieces: &[Column], kind: &DataType) -> Result<Column> {
     if pieces.iter().all(|piece| matches!(piece, Column::Nulls(_))) {
         return Ok(Column::Nulls(pieces.iter().map(Column::rows).sum()));
@@ -102,7 +102,7 @@ fn join(pieces: &[Column], kind: &DataType) -> Result<Column> {
         }
         DataType::FixedSizeBinary(width) => join_ids(&arrays, *width)?,
         DataType::Map(..) => join_labels(&arrays)?,
-        other => return Err(ParquetError::General(format!("cannot join columns of type {other}"))),
+        other => return Err(ParquetError::General(format!("internal error: the block writer cannot concatenate columns of type {other}"))),
     };
     if let Some(array) = Arc::get_mut(&mut joined) {
         array.shrink_to_fit();

@@ -1,9 +1,9 @@
-//! Computes the table `pushes`: the times and totals of a partition's profiles per step, for each series and for pools of steady
-//! processes.
+//! Computes the table `pushes`, which has the times and totals of a partition's profiles per fixed time interval (a *step*). It has rows
+//! for each series, and for pools of steady processes.
 //!
 //! Rates and averages need to know how much time the profiles cover. A process is *steady* if its profiles follow each other without
-//! pauses. Its *weight* is the elapsed time divided by the time that its profiles declare. Steady processes of about the same weight form
-//! a *pool*, which a query reads as one series.
+//! pauses. Its *weight* is the elapsed time divided by the time that its profiles declare. Steady processes of about the same weight form a
+//! *pool*, which a query reads as one series.
 
 use std::collections::BTreeMap;
 
@@ -16,31 +16,35 @@ use super::column::{Column, part_column, values};
 use crate::sums::{POOL_MS_MIN, PushRow, PushSectionKind, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
-/// The sums of a time step are stored only if they reduce the number of rows by at least this factor.
+/// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// The range of weights (elapsed time divided by profiled time) in which a process counts as steady. A higher weight
+/// A process counts as continuously profiled (steady) if its elapsed time divided by its profiled time is in this range. A higher ratio
 /// means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
-/// The weights within a pool differ by at most this much. Queries use the same tolerance when they group processes by weight.
+/// Processes are added up into one pool only if their weights (elapsed time divided by profiled time) differ by at most this much. Queries
+/// use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
 
 /// The profiles of one series, in the order of time.
 pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 
-/// A group of steady processes with the same profile type, the same label names and about the same weight.
+/// A group of continuously profiled processes whose profiles are added up. They have the same profile type, the same label names, and about
+/// the same ratio of elapsed to profiled time.
 #[derive(Default)]
 struct Pool {
     /// For each process in the pool, the indexes of its series.
     processes: Vec<Vec<u32>>,
     /// The sum of the absolute totals of the pool's profiles, plus 1 per process so that the cost is never 0.
     cost: f64,
-    /// The sum of each process's cost times its weight. Divided by `cost`, it gives the weight of the pool.
+    /// The sum of each process's cost times its weight (elapsed time divided by profiled time). Divided by `cost`, it gives the average
+    /// weight of the pool.
     weighted_cost: f64,
 }
 
 struct Pushes<'a> {
     series: &'a [SeriesProfiles<'a>],
-    /// For each profile of each series, the series in which its push is counted. See [`PushRow::owner`].
+    /// For each profile of each series, the series that counts its push. A push that was split into several series is counted only in the
+    /// first. See [`PushRow::owner`].
     owners: Vec<Vec<u32>>,
 }
 
@@ -107,7 +111,7 @@ fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
         series.into(),
         owner.into(),
         first_ms,
-        // Differences are smaller than absolute times, and so take less space.
+        // Store the last time as a difference from the first, because small numbers take less space.
         last_ms - first_ms,
         end_ms - last_ms,
         pushes as i64,
@@ -117,7 +121,7 @@ fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
     ]
 }
 
-/// Sorts the rows, and merges consecutive ones of the same series and owner within a step.
+/// Sorts the rows, and merges consecutive rows that have the same `series` and `owner` and fall into the same interval of `step_ms`.
 fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
     rows.sort_by_key(|row| (row.series, row.owner, row.summary.first_ms));
     rows.dedup_by(|next, row| {
@@ -129,8 +133,8 @@ fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
     rows
 }
 
-/// Returns, for each profile of each series, the first series that the same push was split into. Profiles belong to one push if they have
-/// the same type, time and id.
+/// One push can be split into profiles in several series. For each profile of each series, returns the first series of its push. Profiles
+/// belong to one push if they have the same type, time and id.
 fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
@@ -157,8 +161,8 @@ impl Pushes<'_> {
         })
     }
 
-    /// Groups the series by process. Two series belong to one process if they share a push, or if their labels differ only in the marker
-    /// of empty profiles.
+    /// Groups the series by the process that sent them. Two series belong to one process if one push was split between them. They also do
+    /// if their labels differ only in the label that marks empty profiles.
     fn find_processes(&self) -> impl Iterator<Item = Vec<u32>> {
         // A union-find structure, in which the root of each set is its lowest series.
         let mut roots: Vec<u32> = (0..self.series.len() as u32).collect();
@@ -188,7 +192,8 @@ impl Pushes<'_> {
         for process in self.find_processes() {
             let Some(weight) = self.weigh_if_steady(&process) else { continue };
             let labels = self.series[process[0] as usize].0;
-            // Different profilers use different label names. Keep them in separate pools, so that a query can warn when it mixes them.
+            // Different profilers use different label names. Do not add up their processes into one pool, so that a query can still warn
+            // when it mixes profilers.
             let names: Vec<&str> =
                 labels.iter().map(|label| &*label.name).filter(|name| !name.starts_with("__")).collect();
             let pool = pools
@@ -203,8 +208,8 @@ impl Pushes<'_> {
         pools.into_values().filter(|pool| pool.processes.len() > 1)
     }
 
-    /// Returns the weight of a process, or `None` if it is not steady. In a steady process, each profile lasts at most about a minute, and
-    /// ends about when the next begins.
+    /// Returns a process's weight (elapsed time divided by profiled time), or `None` if it is not profiled continuously. Continuous means
+    /// that each profile lasts at most about a minute, and ends about when the next begins.
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
             is_state_series(labels)
@@ -232,8 +237,7 @@ impl Pushes<'_> {
         let mut all = Vec::new();
         let mut joined = 0;
         let to_pool = |row: PushRow| {
-            // If a push was split into several series, each series adds its total, but only the owner series counts the
-            // push.
+            // If a push was split into several series, each series adds its total. Only the first series counts the push and its duration.
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             PushRow {
                 series: first,

@@ -16,8 +16,8 @@ pub(super) struct RollupWriter {
     first_sample: u64,
     /// The rollups of all finished series.
     done: Rows,
-    /// One entry per rollup length, the shortest first. Each has the running sums of the current period, and the
-    /// finished rollups of the current series. A period is computed from the sums of the next shorter length.
+    /// One entry per rollup length (such as 5 minutes or an hour), the shortest first. Each has the running sums of the current time
+    /// interval, and the finished rollups of the current series. Longer intervals are computed from the sums of the next shorter ones.
     levels: Vec<(PeriodSums, Rows)>,
 }
 
@@ -34,11 +34,11 @@ pub(super) struct Rows {
     values: Vec<i64>,
 }
 
-/// The running sums of one period.
+/// The running sum per stack for one period, which is the time interval of one rollup.
 #[derive(Default)]
 struct PeriodSums {
     step_s: u32,
-    /// Number of shorter periods that have been added to this period.
+    /// Number of shorter time intervals whose sums have been added to this one.
     parts: u32,
     /// The period's start time divided by its length.
     number: i64,
@@ -82,7 +82,8 @@ impl RollupWriter {
         self.done.end_series(series);
     }
 
-    /// Finishes the current period of one length, and adds its sums to the next longer one.
+    /// Finishes the current time interval of the rollup length with the index `level`. Adds its sums to the current interval of the next
+    /// longer length.
     fn end_period(&mut self, level: usize, scale: i64) {
         let Some(((period, rows), longer)) = self.levels[level..].split_first_mut() else { return };
         if let Some((whole, _)) = longer.first_mut().filter(|_| period.profiles > 0) {
@@ -203,7 +204,7 @@ impl PeriodSums {
         self.is_inexact = false;
     }
 
-    /// Returns the period's start in nanoseconds, or `None` if the period extends beyond the range of `i64`.
+    /// Returns the start of the summed time interval in nanoseconds, or `None` if the interval extends beyond the range of `i64`.
     fn start(&self, step_s: u32) -> Option<i64> {
         let start = self.number.checked_mul(step_ns(step_s))?;
         start.checked_add(step_ns(step_s)).map(|_| start)
@@ -212,7 +213,7 @@ impl PeriodSums {
     fn is_worth_it(&self, scale: i64) -> bool {
         let fits = |stack: &u32| self.dense[*stack as usize].checked_mul(scale).is_some();
         let saves = !self.touched.is_empty() && self.touched.len() * REDUCTION_MIN <= self.samples;
-        // In a block that covers a short time, the long rollups would only repeat a shorter one.
+        // Skip a rollup of more than an hour if it consists of a single shorter one, because it would only repeat that one.
         let is_new = self.step_s <= SHORT_ROLLUP_S_MAX || self.parts > 1;
         self.profiles > 1 && is_new && saves && !self.is_inexact && self.touched.iter().all(fits)
     }

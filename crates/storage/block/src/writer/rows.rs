@@ -157,7 +157,7 @@ impl SeriesWriter {
         self.order.clear();
         self.order.extend(range.clone().map(|at| u64::from(new_stacks[rows.stacks[at] as usize]) << 32 | at as u64));
         debug_assert!(self.order.iter().all(|key| (key >> 32) as u32 != DROPPED), "every stack of a sample was marked");
-        // The samples are usually sorted already. Renumbering changes the order only if the symbols came from another source.
+        // The samples are usually still sorted after their stacks are renumbered, so check before sorting.
         if !self.order.is_sorted() {
             self.order.sort_unstable();
         }

@@ -10,25 +10,25 @@ use flamelake_model::{Labels, SECOND_NS, label_name};
 use super::rollups::Rows;
 
 const STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// The number of *long* steps at the start of `STEPS_S`, which are a day and 6 hours. The 6-hour step is stored only if
-/// no shorter step is stored.
+/// The number of long rollup intervals at the start of `STEPS_S`, which are a day and 6 hours. The 6-hour rollups are stored only if no
+/// shorter ones are stored.
 const LONG_STEPS: usize = 2;
-/// The rollups of all steps together may have at most one row per `REDUCTION_MIN` samples. If they have more, the
-/// shortest steps are dropped first.
+/// All of a service's rollups together may have at most one row per `REDUCTION_MIN` samples. If they have more, those with the shortest
+/// time interval are dropped first.
 const REDUCTION_MIN: usize = 16;
-/// The required reduction if only the long steps are left. It is lower than `REDUCTION_MIN`, because long steps matter
-/// most: they save a query over a long range from reading the profiles of every partition.
+/// Replaces `REDUCTION_MIN` if only the rollups of a day and of 6 hours are left. It is lower, because these rollups matter most. They save
+/// a query over a long range from reading the profiles of every partition.
 const LONG_REDUCTION_MIN: usize = 4;
 
-/// The sums of each period. The key is the first series of the profile type and the number of the period. The value is the number of
-/// profiles, and their stacks with values.
+/// The sums for each profile type and time interval. The key is the first series of the profile type, and the index of the interval. The
+/// value is the number of profiles, and their stacks with values.
 type Periods = BTreeMap<(u32, i64), (u32, Vec<(u32, i64)>)>;
 
-/// Collects the samples of a partition at the shortest step that may still be worth storing.
+/// Sums the samples of a whole service per time interval. It uses the shortest interval length that may still be worth storing.
 #[derive(Default)]
 pub(super) struct ServiceRollups {
-    /// The steps that are still candidates, longest first. Empty if no step is worth storing, or if a sum would differ from that of the
-    /// samples.
+    /// The interval lengths in seconds for which rollups may still be stored, longest first. Empty if none is worth storing, or if a rollup
+    /// would not equal the exact sum of its samples.
     steps_s: &'static [u32],
     first_of_type: BTreeMap<String, u32>,
     /// The first series with the same profile type as the current series. `None` if the current series is not included
@@ -62,7 +62,7 @@ impl ServiceRollups {
         *profiles += 1;
         sums.extend(stacks.iter().zip(values).map(|(stack, value)| (*stack, value * scale)));
         self.rows += stacks.len();
-        // Bound the memory: merge equal stacks, and move to longer steps while there are still too many rows.
+        // Limit the memory: merge the rows of equal stacks, and switch to longer time intervals while there are still too many rows.
         if self.rows > 2 * self.rows_max(self.steps_s.len()) {
             self.add_up();
             while self.rows > self.rows_max(self.steps_s.len()) {
@@ -71,7 +71,7 @@ impl ServiceRollups {
         }
     }
 
-    /// Returns the rollups and the length of their shortest step in seconds, or `None` if no step is worth storing.
+    /// Returns the rollups and the length of their shortest time interval in seconds, or `None` if no rollups are worth storing.
     pub(super) fn finish(mut self) -> Option<(Rows, u32)> {
         self.add_up();
         let mut levels = Vec::new();
@@ -101,7 +101,8 @@ impl ServiceRollups {
         Some((rows, shortest_s))
     }
 
-    /// Returns the maximum number of rows that the rollups may have if the `steps` longest steps are stored.
+    /// Returns the maximum number of rows that the rollups may have in total. `steps` is the number of interval lengths that are stored,
+    /// counted from the longest.
     fn rows_max(&self, steps: usize) -> usize {
         self.samples / if steps > LONG_STEPS { REDUCTION_MIN } else { LONG_REDUCTION_MIN }
     }
@@ -125,7 +126,7 @@ impl ServiceRollups {
         self.rows = self.periods.values().map(|(_, sums)| sums.len()).sum();
     }
 
-    /// Drops the shortest step, and merges its periods into those of the next longer one.
+    /// Gives up the shortest interval length, and merges its sums into the intervals of the next longer one.
     fn lengthen(&mut self) {
         let shorter = std::mem::take(&mut self.periods);
         if let [.., long_s, short_s] = self.steps_s {

@@ -26,11 +26,11 @@ pub(super) struct UsedSymbols<'a> {
 struct Functions<'a> {
     rows: Vec<FunctionView<'a>>,
     new_of_old: NewIds,
-    /// The first row with each name that the function tree uses, by name id.
+    /// For each name id that the function tree uses, the first row of `functions` with that name.
     by_name: NewIds,
 }
 
-/// Maps the ids of the source to row numbers. The ids are consecutive, so a vector is enough.
+/// Maps the ids of the input symbols to row numbers. The ids are consecutive, so a vector is enough.
 #[derive(Default)]
 struct NewIds(Vec<u32>);
 
@@ -199,7 +199,8 @@ impl<'a> Functions<'a> {
         nodes.old_of_new[1..].iter().for_each(|node| is_used[source.function_node_name(*node) as usize] = true);
         let used_names = || (0..source.name_count()).filter(|name| is_used[*name as usize]);
         let named: HashSet<&str> = rows.iter().map(|(row, _)| row.name).collect();
-        // A node can have a name that no function has. `fnstacks` refers to names through `functions`, so add a row for each such name.
+        // A node of the function tree can have a name that no function has. The table `fnstacks` stores names as rows of `functions`, so
+        // add a row for each such name.
         let bare: BTreeSet<&'a str> =
             used_names().map(|name| source.name(name)).filter(|name| !named.contains(name)).collect();
         rows.extend(

@@ -33,7 +33,8 @@ const GROUP_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of rows per page. It is small enough to read a series without its neighbours, and large enough to
 /// compress well.
 const PAGE_ROWS_MAX: usize = 8192;
-/// The tree of a partition is always read whole, so in a row group of its own it gets larger pages, which compress better.
+/// Maximum number of rows per page for a partition's stack tree, if it has a row group of its own. A tree is always read whole, so it gets
+/// larger pages, which compress better.
 const TREE_PAGE_ROWS_MAX: usize = 65_536;
 /// Minimum average length of runs for a column to be run-length encoded. A column with shorter runs is encoded like any
 /// other integer column.
@@ -318,7 +319,7 @@ fn fixed_encoding(coding: ColumnEncoding) -> Option<Encoding> {
     }
 }
 
-/// Returns rows from the middle of the largest piece, because the first rows are the least typical.
+/// Returns sample rows for trying encodings. They come from the middle of the largest array, because the first rows are the least typical.
 fn middle_rows(pieces: &[ArrayRef]) -> ArrayRef {
     let largest = pieces.iter().max_by_key(|piece| piece.len()).expect("the caller has rows");
     let rows = largest.len().min(TRIAL_ROWS);

@@ -1,5 +1,5 @@
-//! The result of an audit: for each block that is not both live and intact, whether to make it live, keep it or delete
-//! it. This module does no I/O.
+//! The result of comparing a catalog with the stored blocks (an audit). For each block that is damaged or not in the catalog, it says
+//! whether to add, keep or delete it. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,25 +13,26 @@ use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{RowSet, is_part_of_a_flush, share_rows, subtract};
 use crate::select::{Candidate, Selection};
 
-/// Why the files of a block are kept although the block is not live.
+/// Why the files of a block are kept although the catalog does not list the block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeepReason {
     /// The block's `block.json` is damaged or was written by a later release.
     Unreadable(String),
     /// Files that the block's `block.json` lists are missing or have the wrong size.
     Incomplete,
-    /// The block had no `block.json` when a damaged catalog was repaired, so it may have been live before.
+    /// The block had no `block.json` when a damaged catalog was repaired. The catalog may have listed it before the damage.
     Unexplained,
-    /// Making the block live would count some rows twice, and deleting it would lose other rows.
+    /// Only some of the block's rows are also in other blocks. Adding it to the catalog would count those twice, and deleting it would lose
+    /// the rest.
     PartlyHeld,
-    /// The block was merged into a live block whose files are missing.
+    /// The block was merged into another block, which the catalog lists but whose files are missing.
     SuccessorMissing,
-    /// The block has the same log ranges as live blocks, but cannot be compared with them because one of the blocks is
-    /// unreadable.
+    /// The block covers the same ranges of write-ahead logs as blocks in the catalog. It may be a duplicate, but that cannot be checked,
+    /// because one of the blocks is unreadable.
     NotComparable(String),
     /// The block comes from a flush that wrote several blocks, and the last of them is missing.
     FlushIncomplete,
-    /// The block contains rows that the delete with this id has removed, and other rows that are in no live block. The
+    /// The block contains rows that the delete request with this id has removed. It also has rows that no block in the catalog has. The
     /// compactor rewrites the block without the deleted rows.
     HoldsDeletedRows(Ulid),
 }
@@ -58,7 +59,7 @@ impl fmt::Display for KeepReason {
     }
 }
 
-/// Why an unlisted block can be destroyed.
+/// Why the files of a block that the catalog does not list can be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GarbageReason {
     /// The upload was interrupted before `block.json` was written.
@@ -73,45 +74,46 @@ pub(crate) enum GarbageReason {
 pub(super) struct AuditInput<'a> {
     pub(super) state: &'a CatalogState,
     pub(super) inventory: Inventory,
-    /// The content of `block.json` for each block that is not live.
+    /// The content of `block.json` for each stored block that the catalog does not list.
     pub(super) found: BTreeMap<Ulid, StoredMeta>,
     pub(super) erasures: StoredDeletes,
-    /// Whether it is certain that no two live blocks contain the same rows.
+    /// Whether it is certain that no two blocks in the catalog contain the same rows.
     pub(super) trusts_live: bool,
 }
 
-/// The classification of all blocks other than the intact live ones.
+/// The result of comparing a catalog with the stored blocks. It classifies every block, except those that the catalog lists and that are
+/// intact.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     pub(crate) inventory: Inventory,
-    /// Complete blocks that should be live.
+    /// Complete blocks that the catalog does not list, but should.
     pub(crate) adoptable: Vec<Arc<BlockMeta>>,
-    /// Live blocks that an adoptable block or a delete has replaced.
+    /// Blocks that the catalog lists but should not, because a block in `adoptable` or a delete request has replaced them.
     pub(crate) displaced: Vec<Ulid>,
-    /// Rows of displaced blocks that are in no other block, and so would be lost.
+    /// Rows of the blocks in `displaced` that are in no other block, and so would be lost.
     pub(crate) left_out: RowSet,
-    /// Live blocks with missing files.
+    /// Blocks that the catalog lists, but whose files are missing.
     pub(crate) incomplete: Vec<Ulid>,
-    /// Unlisted blocks that can be deleted, each with the reason.
+    /// Blocks that the catalog does not list and that can be deleted, each with the reason.
     pub(crate) garbage: BTreeMap<Ulid, GarbageReason>,
     /// The garbage blocks that are duplicates, each with the blocks that should contain its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
-    /// Blocks that are neither live nor safe to delete, each with the reason.
+    /// Blocks that the catalog does not list but that are not safe to delete, each with the reason.
     pub(crate) kept: BTreeMap<Ulid, KeepReason>,
-    /// The blocks that must be rewritten without deleted rows before they can become live, each with the id of the
-    /// delete.
+    /// The blocks that must be rewritten without their deleted rows before they can be added to the catalog. Each comes with the id of the
+    /// delete request.
     pub(crate) to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
-    /// The rows of blocks that deletes have emptied or still have to rewrite. They do not count as lost.
+    /// The rows of blocks that a delete request has emptied completely, or still has to rewrite. They do not count as lost.
     pub(crate) erased: RowSet,
-    /// The fences of all deletes, each as a log name and a segment number. Rows at or below a fence must not be
-    /// replayed from the write-ahead log.
+    /// For each delete request, the positions in the write-ahead logs up to which it applies, as a log name and a segment number. Rows at
+    /// or below such a position must not be replayed from the log.
     pub(crate) fences: Vec<(String, u64)>,
     /// The name of a write-ahead log from which an ingester would replay deleted rows, if there is such a log.
     pub(super) uncovered_log: Option<String>,
 }
 
 impl Audit {
-    /// Classifies all blocks. `unusable` lists live blocks that must be replaced although their files are complete.
+    /// Classifies all blocks. `unusable` names blocks in the catalog that must be replaced although their files are complete.
     pub(super) fn new(evidence: &AuditInput<'_>, unusable: &[Ulid]) -> Self {
         let AuditInput { state, inventory, found, erasures, trusts_live } = evidence;
         let mut audit = Self {
@@ -152,8 +154,8 @@ impl Audit {
         audit
     }
 
-    /// Returns the blocks to select from: the live blocks, the unlisted blocks, and the removed blocks whose successor
-    /// is unusable.
+    /// Returns the blocks from which a repaired catalog can be chosen. These are the catalog's blocks, the stored blocks that it does not
+    /// list, and removed blocks whose replacement is unusable.
     fn candidates(&self, evidence: &AuditInput<'_>, unusable: &[Ulid]) -> Vec<Candidate> {
         let AuditInput { state, found, erasures, .. } = evidence;
         let read = found.values().filter_map(StoredMeta::read);
@@ -161,7 +163,8 @@ impl Audit {
             |meta: &BlockMeta| self.incomplete.iter().chain(unusable).any(|live| share_rows(meta, &state.blocks[live]));
         let others = read.filter(|meta| !state.removed.contains_key(&meta.ulid) || has_missing_successor(meta));
         let all: Vec<&Arc<BlockMeta>> = state.blocks.values().chain(others).collect();
-        // The last block of a flush is uploaded last. The watermark must not move while that block is missing.
+        // A flush can write several blocks, and is complete only once its last block is uploaded. Until then, the watermark (the last log
+        // position that is stored in blocks) must not move.
         let is_flush_complete = |meta: &BlockMeta| {
             !is_part_of_a_flush(meta)
                 || meta.log_ranges.iter().all(|range| range.to <= state.watermark(&range.log))
@@ -171,7 +174,8 @@ impl Audit {
         };
         let candidate = |meta: &&Arc<BlockMeta>| {
             let is_live = state.blocks.contains_key(&meta.ulid);
-            // A block without log ranges and without source blocks cannot be compared with other blocks.
+            // A block's rows are identified by its ranges of write-ahead logs, or by the blocks that it was merged from. Without either, it
+            // cannot be compared with other blocks.
             let is_comparable = (!meta.log_ranges.is_empty() || !meta.sources.is_empty())
                 && !erasures.unreadable.contains_key(&meta.ulid);
             let is_eligible = self.inventory.is_complete(meta)
@@ -182,8 +186,8 @@ impl Audit {
         all.iter().map(candidate).collect()
     }
 
-    /// Classifies a block that contains deleted rows. Such a block never becomes live, and it is garbage once its other
-    /// rows are in other blocks.
+    /// Classifies a block that contains deleted rows. Such a block is never added to the catalog. It can be deleted once its other rows are
+    /// in other blocks.
     fn classify_erased(&mut self, erasures: &StoredDeletes, selection: &Selection<'_>, at: usize) {
         let Candidate { meta, is_live, .. } = &selection.candidates[at];
         let is_rewrite =
@@ -206,7 +210,8 @@ impl Audit {
         }
     }
 
-    /// Classifies a block that was not selected as displaced, as a duplicate, or as a block to keep.
+    /// Classifies a block that was not chosen for the repaired catalog. It is either replaced by another block, a duplicate, or a block
+    /// whose files must be kept.
     fn classify_excluded(&mut self, evidence: &AuditInput<'_>, selection: &Selection<'_>, at: usize) {
         let Candidate { meta, is_live, is_eligible } = &selection.candidates[at];
         let left_out = selection.rows_left_out(at);
@@ -241,8 +246,8 @@ impl Audit {
         self.kept.iter().filter(|(_, reason)| **reason == KeepReason::PartlyHeld).map(|(block, _)| *block)
     }
 
-    /// Returns the live, merged blocks that share rows with a partly duplicated block. If a merge is undone, the partly
-    /// duplicated block may be able to replace some of its sources.
+    /// Returns the merged blocks in the catalog that hold some, but not all, rows of another stored block. If such a merge is undone, that
+    /// other block may be able to replace some of the merge's inputs.
     pub(super) fn overlapping_merged_blocks(
         &self,
         state: &CatalogState,
@@ -253,22 +258,22 @@ impl Audit {
         merged.filter(|meta| kept.iter().any(|kept| share_rows(meta, kept))).map(|meta| meta.ulid).collect()
     }
 
-    /// Whether this audit is better than `other`: it adopts a block that `other` can only keep for an operator, and it
-    /// loses no rows.
+    /// Whether this audit's result is better than `other`. It is if it loses no rows, and adds a block to the catalog that `other` can only
+    /// set apart for an operator to inspect.
     pub(super) fn rescues_more_than(&self, other: &Self) -> bool {
         let is_adopted = |block: Ulid| self.adoptable.iter().any(|meta| meta.ulid == block);
         let was_known = |block: Ulid| other.kept.contains_key(&block);
         self.left_out.is_empty() && other.partly_held().any(is_adopted) && self.partly_held().all(was_known)
     }
 
-    /// Whether a repair would change the state. No garbage may be destroyed before that repair, because its rows may be only in adoptable
-    /// blocks.
+    /// Whether a repair would change the catalog. If so, no duplicate block may be deleted yet, because the other copy of its rows may not
+    /// be in the catalog until the repair.
     pub(crate) fn changes_state(&self) -> bool {
         !self.adoptable.is_empty() || !self.displaced.is_empty()
     }
 
-    /// Returns a description of evidence that the catalog has lost a commit. Returns `None` if every adoptable block
-    /// could come from a flush that is still about to commit.
+    /// Returns a description of evidence that the catalog has lost a commit. Returns `None` if every block that the catalog lacks could
+    /// come from a flush that is still about to commit.
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
         if let Some(meta) = self.adoptable.iter().find(|meta| !state.accepts_flush(meta)) {
             return Some(format!("the catalog does not list block {}, whose rows are in no live block", meta.ulid));
@@ -279,7 +284,7 @@ impl Audit {
         self.displaced.first().map(|block| format!("the catalog lists block {block}, which has been replaced"))
     }
 
-    /// Returns the unlisted blocks that have no `block.json` and are classified as unfinished.
+    /// Returns the blocks whose upload is unfinished: they have no `block.json`, and the catalog does not list them.
     pub(crate) fn blocks_without_meta(&self) -> BTreeSet<Ulid> {
         let unfinished = self.garbage.iter().filter(|(_, garbage)| **garbage == GarbageReason::Unfinished);
         unfinished.map(|(block, _)| *block).collect()

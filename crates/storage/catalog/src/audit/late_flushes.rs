@@ -1,8 +1,8 @@
-//! Recognises the blocks of late flushes. The commit of a late flush can no longer succeed, because another commit has
-//! moved a watermark or the floor.
+//! Recognises the blocks of *late flushes*, whose commit can no longer succeed. Another commit has meanwhile moved a watermark (the last
+//! log position in blocks), or the floor (the id that new blocks must exceed).
 //!
-//! Such a block can have rows that are in no live block, just like the block of a lost commit. But as long as these
-//! rows are in the write-ahead log, an ingester flushes them again, so the block must not replace live blocks.
+//! Such a block can have rows that are in no block of the catalog, just like the block of a lost commit. But as long as these rows are in
+//! the write-ahead log, an ingester flushes them again. So the block must not replace blocks in the catalog.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::ranges::{RowSet, is_part_of_a_flush, share_rows};
 use crate::{CatalogError, CatalogStore, keys};
 
 impl CatalogStore {
-    /// Removes the blocks of late flushes from the audit's input, as long as their rows are still in the write-ahead
-    /// log.
+    /// Removes from the audit's input the blocks that an ingester uploaded too late to commit them, as long as their rows are still in the
+    /// write-ahead log.
     pub(super) async fn leave_out_late_flushes(&self, evidence: &mut AuditInput<'_>) -> Result<(), CatalogError> {
         let blocks: Vec<_> = evidence.found.values().filter_map(StoredMeta::read).cloned().collect();
         for meta in blocks {
@@ -33,8 +33,8 @@ impl CatalogStore {
     }
 }
 
-/// If the block comes from a late flush, returns its rows that are above the watermarks. For any other block, the list
-/// is empty.
+/// If the block was uploaded too late to be committed, returns its rows above the watermarks (the last log positions in committed blocks).
+/// An ingester will flush those rows again. For any other block, the list is empty.
 fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRange> {
     let state = evidence.state;
     let live = || evidence.state.blocks.values().map(Arc::as_ref);
@@ -44,6 +44,7 @@ fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRa
     }
     let own = RowSet::from_block(meta).without_blocks(live()).without(&evidence.erasures.emptied);
     let above: Vec<_> = own.ranges().filter(|range| range.to > state.watermark(&range.log)).cloned().collect();
-    // A flush begins at a watermark, so a gap proves that a commit is lost.
+    // A flush begins right after the watermark (the last log position in committed blocks). If this block begins later, a commit in between
+    // was lost, and this is not just a late flush.
     if above.iter().any(|range| range.from > state.watermark(&range.log)) { Vec::new() } else { above }
 }

@@ -1,7 +1,8 @@
-//! Remembers the version and the watermarks of evicted catalogs. Such a record is called a *trace*.
+//! Remembers the version and the watermarks of evicted catalogs. A watermark is the last position of a write-ahead log that is stored in
+//! blocks. Such a record is called a *trace*.
 //!
-//! If a catalog ends below a version that this process has seen, it has lost commits, and its repair must not lower a
-//! watermark. Traces keep this information when the cache has no room for the list of blocks.
+//! If a stored catalog ends below a version that this process has seen, it has lost commits, and its repair must not lower a watermark.
+//! Traces keep this information when the cache has no room for the list of blocks.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,10 +11,12 @@ use flamelake_model::TenantId;
 use crate::CatalogState;
 use crate::footprint::text_bytes;
 
-/// The bytes of a trace without its watermarks, including the tenant's name and the entries of both maps.
+/// The fixed memory of the record of one evicted catalog, including the tenant's name and the entries of both maps. Its positions in
+/// write-ahead logs are counted separately.
 const TRACE_BYTES: usize = 192;
 
-/// The version and watermarks of a catalog that was evicted from the cache.
+/// What is remembered of a catalog that was evicted from the cache: its version, and its watermarks (the last log positions that are stored
+/// in blocks).
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) version: u64,
@@ -23,8 +26,8 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    /// Returns a state with the version and watermarks but no blocks. It may only be used to detect and repair lost
-    /// commits.
+    /// Returns a catalog state without blocks, which has only the remembered version and log positions. It may only be used to detect and
+    /// repair lost commits.
     pub(super) fn to_state(&self) -> CatalogState {
         CatalogState { version: self.version, covered: self.covered.iter().cloned().collect(), ..Default::default() }
     }

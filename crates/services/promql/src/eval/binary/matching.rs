@@ -22,10 +22,10 @@ pub(super) fn signature(series: &Series, labels: &MatchingLabels) -> Signature {
     }
 }
 
-/// The "one" side of a match, indexed by signature.
+/// The series on the "one" side of a many-to-one or one-to-one match, indexed by the labels on which they are matched.
 struct OneSide<'a> {
     series: &'a [Series],
-    /// For each signature and step, the index of the series that has a value.
+    /// For each set of matching labels and each evaluation time, the index of the series that has a value.
     by_signature: HashMap<Signature, Vec<Option<usize>>>,
 }
 
@@ -70,7 +70,8 @@ pub(super) fn match_vectors(
                 _ if binary.op.is_comparison() && !binary.bool => left,
                 value => value,
             };
-            // The labels of the result change only if the matching series on the "one" side changes, so reuse the last index.
+            // The labels of the result change only if the matching series on the "one" side changes. Until then, reuse the index of the
+            // last result series.
             let index = match index {
                 Some((known, index)) if known == partner => index,
                 _ => {
@@ -87,7 +88,8 @@ pub(super) fn match_vectors(
 }
 
 impl<'a> OneSide<'a> {
-    /// Indexes the series by their matching labels. Fails if two elements have the same signature at the same step.
+    /// Indexes the series by the labels on which they are matched. Fails if two series have the same matching labels and both have a value
+    /// at the same evaluation time.
     fn new(series: &'a [Series], matching: &Matching, side: &str, steps: Steps) -> Result<Self, StatusError> {
         let mut by_signature: HashMap<Signature, Vec<Option<usize>>> = HashMap::new();
         for (number, one) in series.iter().enumerate() {
