@@ -60,13 +60,13 @@ impl CatalogStore {
             if unlisted.is_empty() && is_whole && health == ChainHealth::Intact {
                 return Ok(Audit { inventory, ..Audit::default() });
             }
-            // 1. Read the metadata of the unlisted blocks, and the stored deletes.
+            // 1. Read the metadata of the blocks that the catalog does not list, and the records of delete requests.
             let (found, erasures) =
                 futures::try_join!(self.read_metas(tenant, unlisted), self.read_stored_deletes(tenant))?;
             let state = &*self.with_services_of_flushes(tenant, state, &found).await?;
             let mut evidence =
                 AuditInput { state, inventory, found, erasures, trusts_live: health != ChainHealth::Damaged };
-            // 2. Ignore the blocks of late flushes, because an ingester will flush their rows again.
+            // 2. Ignore blocks that were uploaded too late to be committed, because an ingester will flush their rows again.
             if health == ChainHealth::Intact {
                 self.leave_out_late_flushes(&mut evidence).await?;
             }
@@ -74,7 +74,7 @@ impl CatalogStore {
             self.check_deletes(tenant, &mut evidence).await?;
             // 4. Select blocks so that each row counts once.
             let audit = Audit::new(&evidence, &[]);
-            // 5. If some rows are in no selected block, try again with the source blocks of merges as further
+            // 5. If some rows are in no selected block, try again with the input blocks of earlier merges as further
             // candidates.
             self.undo_merges(tenant, evidence, audit).await
         })
