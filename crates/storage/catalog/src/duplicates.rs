@@ -1,7 +1,8 @@
-//! The last check before a duplicate block is destroyed: each of its profiles is looked up by id in the blocks that should hold it.
+//! The last check before the files of a duplicate block are deleted. A duplicate is a block whose rows seem to be in other blocks too. The
+//! check looks up each of its profiles by id in those other blocks.
 //!
-//! Comparing log ranges is not enough, because a block that was written from a log with missing segments holds fewer rows than its ranges
-//! claim.
+//! It is not enough to compare which segments of the write-ahead log the blocks claim to hold. A block that was written from a log with
+//! missing segments holds fewer rows than it claims.
 
 use std::collections::HashSet;
 
@@ -17,8 +18,8 @@ use crate::{CatalogError, CatalogStore};
 type Profiles = HashSet<[u8; 16]>;
 
 impl CatalogStore {
-    /// Verifies each duplicate block that `is_due` selects. If some of its profiles are not found in the other blocks,
-    /// the block is kept instead of being treated as garbage.
+    /// Checks that the profiles of each duplicate block really are in other blocks. Only the blocks for which `is_due` returns true are
+    /// checked. If a profile is not found elsewhere, the block is kept instead of being deleted as garbage.
     pub(crate) async fn confirm_duplicates(
         &self,
         tenant: &TenantId,
@@ -26,7 +27,8 @@ impl CatalogStore {
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
         for (meta, live_blocks) in std::mem::take(&mut audit.duplicates) {
-            // For an incomplete block, such as one whose destruction was interrupted, only the ranges can be compared.
+            // A block with missing files, for example after an interrupted deletion, cannot be checked profile by profile. The earlier
+            // comparison of its write-ahead log ranges has to suffice.
             if !is_due(meta.ulid) || !audit.inventory.is_complete(&meta) {
                 continue;
             }

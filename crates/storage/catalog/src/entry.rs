@@ -1,5 +1,5 @@
-//! The entry of a block in a catalog of format 2, whose size hardly depends on the number of services
-//! (docs/design/shards.md#the-catalog-lists-blocks).
+//! Builds the shortened metadata that a catalog of format 2 stores for each block. Its size hardly depends on the number of services in the
+//! block (docs/design/shards.md#the-catalog-lists-blocks).
 
 use std::sync::Arc;
 
@@ -10,15 +10,16 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 
 use crate::ranges::is_part_of_a_flush;
 
-/// Maximum number of partitions that a catalog entry lists in full, unless the block is a shard. Queries of small
-/// tenants can thus be planned without reading `block.json`.
+/// Maximum number of partitions (the per-service parts of a block) that a catalog entry lists in full. Queries of small tenants can thus be
+/// planned without reading `block.json`. It does not apply to shards, which are blocks with only a hash range of the services.
 const LISTED_PARTITIONS_MAX: usize = 16;
 
 /// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is
 /// already in this form is returned unchanged.
 pub(crate) fn to_catalog_entry(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     let partitions_max = match meta.shard.is_whole() {
-        // Keep all partitions, because a repair can distinguish the blocks of one flush only by their services.
+        // A large flush writes several blocks for the same range of the write-ahead log. A catalog repair can tell them apart only by their
+        // services, so keep the whole list of partitions.
         true if is_part_of_a_flush(meta) => usize::MAX,
         true => LISTED_PARTITIONS_MAX,
         false => 0,
@@ -29,8 +30,8 @@ pub(crate) fn to_catalog_entry(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     Arc::new(meta.abridged(partitions_max))
 }
 
-/// The services to which a selector is restricted, each with its shard. The list is `None` if the selector does not
-/// name its services literally.
+/// The service names to which a label selector is restricted. Each name comes with its shard, which is derived from the hash of the name.
+/// The list is `None` if the selector does not name its services literally.
 #[derive(Debug)]
 pub struct NamedServices<'a>(Option<Vec<(&'a str, Shard)>>);
 
@@ -48,7 +49,8 @@ impl<'a> NamedServices<'a> {
         Self(fewest.map(|names| names.into_iter().map(|name| (name, Shard::for_service(name))).collect()))
     }
 
-    /// Whether the block may contain one of the services, according to its shard and its Bloom filter.
+    /// Whether the block may contain one of the services. This checks the block's shard (the range of service hashes that it holds) and its
+    /// Bloom filter of service names.
     pub fn may_be_in(&self, meta: &BlockMeta) -> bool {
         let may_hold = |(name, shard): &(&str, Shard)| {
             meta.shard.contains(*shard)

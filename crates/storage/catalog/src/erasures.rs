@@ -1,7 +1,8 @@
-//! Finds the blocks that contain deleted rows (promise P10; docs/design/deletes.md#a-delete-is-final).
+//! Finds the blocks that still contain rows which a user has deleted, so that a catalog repair never brings such rows back (promise P10;
+//! docs/design/deletes.md#a-delete-is-final).
 //!
-//! The rows of a block are compared with the stored delete requests. The result therefore depends neither on the
-//! catalog nor on how the block was created.
+//! The rows of a block are compared with the stored delete requests. The result therefore depends neither on the catalog nor on how the
+//! block was created.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,13 +20,15 @@ use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// A delete whose [`Fence`] has been stored, so that it is known which rows it applies to.
+/// A delete request whose [`Fence`] has been stored. The fence is the position of each write-ahead log when the delete began. Rows that
+/// were pushed later are not deleted.
 #[derive(Debug)]
 pub(crate) struct FencedDelete {
     id: Ulid,
     predicate: DeletePredicate,
     pub(crate) fence: Fence,
-    /// Whether the delete has rewritten all blocks. From then on, its rows must never become visible again.
+    /// Whether the delete request has finished rewriting all affected blocks. From then on, the deleted rows must never become visible
+    /// again.
     is_final: bool,
 }
 
@@ -33,11 +36,12 @@ pub(crate) struct FencedDelete {
 #[derive(Debug, Default)]
 pub(crate) struct StoredDeletes {
     pub(crate) deletes: Vec<FencedDelete>,
-    /// The rows of blocks that deletes have emptied completely. These rows do not count as lost.
+    /// The rows of blocks in which delete requests matched every row. These rows are in no block any more, but they must not be reported as
+    /// data loss.
     pub(crate) emptied: RowSet,
-    /// For each log, the last time that a delete emptied a block with rows from that log, in Unix milliseconds.
+    /// For each write-ahead log, when a delete request last removed all rows of a block that came from that log. In Unix milliseconds.
     pub(crate) emptied_at_ms: BTreeMap<String, i64>,
-    /// Whether the record of an emptied block is damaged, so that `emptied` lacks its rows.
+    /// Whether `emptied` lacks some rows, because a stored record of a completely deleted block is damaged.
     pub(crate) is_emptied_incomplete: bool,
     /// The blocks that contain rows of a finished delete, each with the id of that delete.
     pub(crate) deleted: BTreeMap<Ulid, Ulid>,
@@ -48,12 +52,15 @@ pub(crate) struct StoredDeletes {
 }
 
 impl StoredDeletes {
-    /// Returns a log whose watermark is below the rows of a block that a delete has emptied, which proves that commits
-    /// were lost. This is the only evidence in that case, because an emptied block is not replaced by another block.
+    /// Looks for proof that the catalog has lost commits, and returns the name of the write-ahead log that shows it.
+    ///
+    /// The proof is a completely deleted block with rows above the log's watermark (the last segment that the catalog records as stored in
+    /// blocks). Such a block has no replacement, so no stored block can reveal the loss.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
         let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {
-            // A missing watermark alone proves nothing, because a healthy catalog drops the watermarks of deleted logs.
+            // The catalog has no watermark (last flushed segment) for this log. That alone proves nothing, because a healthy catalog
+            // forgets deleted logs. It counts only if a delete has seen a later version of the catalog.
             0 => is_behind,
             watermark => watermark < range.to,
         });
@@ -106,8 +113,8 @@ impl CatalogStore {
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 
-    /// Reads and parses one object of a delete. Returns `None` if the object is missing or damaged. A repair must not
-    /// depend on one small object, and `removed-<block>.json` still names the blocks that were rewritten.
+    /// Reads and parses one of the objects that record a delete request. Returns `None` if the object is missing or damaged, because one
+    /// small object must not make a catalog repair fail. The objects `removed-<block>.json` then still name the blocks that were rewritten.
     async fn read_object<T>(
         &self,
         key: &str,

@@ -9,7 +9,7 @@ use flamelake_object_storage::StorageError;
 /// An error of the catalog. The message or its source names the tenant or the object.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CatalogError {
-    /// An object in the chain is invalid. The next load repairs the chain.
+    /// A stored commit or checkpoint of the catalog is invalid. The next load repairs the catalog.
     #[error("catalog object {key} is invalid: {reason}")]
     Broken {
         /// Key of the object.
@@ -39,8 +39,8 @@ pub enum CatalogError {
 }
 
 impl CatalogError {
-    /// Sorts out errors from reading a block. Returns the message of a permanent error, which means that the block is
-    /// damaged or missing. A transient error is returned as `Err`.
+    /// Separates permanent from transient errors of reading a block. For a permanent error (the block is damaged or missing), returns `Ok`
+    /// with the error message. A transient error is returned as `Err`.
     pub(crate) fn message_if_permanent(error: ReadError) -> Result<String, Self> {
         match error {
             ReadError::Storage { source, .. } if !matches!(source, StorageError::NotFound { .. }) => Err(source.into()),

@@ -8,7 +8,7 @@ use crate::CatalogState;
 const ALLOCATION_BYTES: usize = 8;
 /// Estimated size of one entry in a B-tree with small keys and values, whose nodes are about half full.
 const MAP_ENTRY_BYTES: usize = 64;
-/// Estimated size of an empty state, including the first nodes of its maps and its entry in the cache.
+/// Estimated memory of an empty catalog state, including the first nodes of its maps and its entry in the cache.
 const STATE_BYTES: usize = 1024;
 
 /// Estimates the memory of a catalog state in bytes.
@@ -44,7 +44,8 @@ fn block_bytes(meta: &BlockMeta) -> usize {
         text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
     });
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
-    // All shards of a time window share one list of log ranges, so each shard is charged only its share.
+    // When the services of a time window are split over 2^bits blocks (shards), these blocks share one list of log ranges in memory. Count
+    // only this block's fraction of the list.
     let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.bits();
     let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
     let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.bytes());

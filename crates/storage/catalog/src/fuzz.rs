@@ -53,7 +53,7 @@ fn commits() -> Vec<StoredCommit> {
     ]
 }
 
-/// Returns the empty state, and the state after each commit.
+/// Returns the empty catalog state, followed by the state after each commit.
 fn states() -> Vec<CatalogState> {
     let mut state = CatalogState::default();
     let mut states = vec![state.clone()];

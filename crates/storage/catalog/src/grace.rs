@@ -20,16 +20,16 @@ use crate::{CatalogError, CatalogStore, keys};
 /// of the period.
 const SAVES_PER_PERIOD: u32 = 8;
 
-/// The condition that a block must stay in throughout its grace period.
+/// A condition that a block must meet for a whole grace period (a safety delay) before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum GraceCondition {
-    /// The block is live, and older than the retention.
+    /// The block is live (queries read it), and is older than the retention period.
     Expired,
-    /// The block is live, and old enough to be replaced by hourly sums.
+    /// The block is live (queries read it), and is old enough for its profiles to be replaced by one sum per hour.
     Summable,
     /// The item is not a block but an uploaded file, and is older than the retention.
     ExpiredUpload,
-    /// The block's files are stored, but the block is not live.
+    /// The block's files are in the bucket, but the catalog does not list the block for queries.
     Unlisted,
 }
 
@@ -45,18 +45,18 @@ impl GraceCondition {
     }
 }
 
-/// The progress of one block through its grace period.
+/// How much of a block's grace period has passed. The grace period is the safety delay before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GraceProgress {
     waited_ms: u64,
-    /// Whether the block entered the condition unexpectedly. The compactor sets this for a block that was already long
-    /// past its retention when it was first observed.
+    /// Whether the block did not reach its condition, such as "expired", by ageing normally. The compactor sets this if the block was
+    /// already long past its retention when it was first observed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sudden: bool,
 }
 
 impl GraceProgress {
-    /// Returns how long the block has been seen in the condition.
+    /// Returns how long the block has been observed in its [`GraceCondition`], such as "expired".
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
     }
@@ -65,13 +65,13 @@ impl GraceProgress {
 /// The running grace periods of the tenants that this process cleans up, by tenant and condition.
 pub(crate) type GraceTimers = HashMap<(TenantId, GraceCondition), GraceTimer>;
 
-/// The grace periods of one tenant's blocks in one condition. All times are from the monotonic clock.
+/// Measures how long each block of one tenant has met one [`GraceCondition`], such as "expired". All times are from the monotonic clock.
 #[derive(Clone, Debug)]
 pub(crate) struct GraceTimer {
     blocks: BTreeMap<Ulid, GraceProgress>,
     began_at: Duration,
     seen_at: Duration,
-    /// When the progress was last saved. `None` if the stored object lists a different set of blocks.
+    /// When the elapsed times were last saved to the bucket. `None` if the saved copy lists a different set of blocks.
     saved_at: Option<Duration>,
 }
 
@@ -82,9 +82,10 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each block has been in
-    /// it. The grace period of any other block is reset. For a newly seen block, its value in `seen` becomes
-    /// [`GraceProgress::is_sudden`].
+    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `seen` are those blocks. The
+    /// grace period of every other block is reset.
+    ///
+    /// When a block appears for the first time, its value in `seen` is stored as [`GraceProgress::is_sudden`].
     #[boxed]
     pub async fn observe_condition(
         &self,
@@ -119,8 +120,8 @@ impl CatalogStore {
         Ok(waits)
     }
 
-    /// Returns the blocks that are in a grace period because they aged normally, and not because the retention was
-    /// lowered or the clock jumped.
+    /// Returns the blocks that have expired by ageing normally, and are waiting for their grace period to end. Blocks that expired because
+    /// the retention was lowered or the clock jumped are left out.
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
@@ -131,8 +132,8 @@ impl CatalogStore {
         Ok(blocks)
     }
 
-    /// Whether the caller should observe the condition again soon, because a block is in its grace period or the stored
-    /// progress is outdated.
+    /// Whether the caller should call [`observe_condition`](Self::observe_condition) again soon. That is the case while a block's grace
+    /// period is running, or while the progress saved in the bucket is outdated.
     pub fn is_observing(&self, tenant: &TenantId, condition: GraceCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), condition));
@@ -188,8 +189,8 @@ impl GraceTimer {
         self.seen_at = now;
     }
 
-    /// Whether the progress should be saved now. It is saved more often soon after the start, so that even a server
-    /// that restarts every hour makes progress.
+    /// Whether the elapsed grace times should be saved to the bucket now. They are saved more often soon after the process starts.
+    /// Otherwise a server that restarts every hour might never complete a grace period.
     fn is_save_due(&self, now: Duration, period: Duration) -> bool {
         let Some(saved_at) = self.saved_at else { return true };
         let every = (period / SAVES_PER_PERIOD).min(now.saturating_sub(self.began_at) / 2);

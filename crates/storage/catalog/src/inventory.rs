@@ -18,12 +18,12 @@ const CONCURRENT_READS: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inventory {
     files: BTreeMap<Ulid, BTreeMap<String, u64>>,
-    /// Blocks that became live during the listing. They count as complete, even if the listing missed some of their
-    /// files.
+    /// Blocks that were added to the catalog while the bucket was being listed. They count as complete, even if the listing missed some of
+    /// their files.
     fresh: BTreeSet<Ulid>,
 }
 
-/// The result of reading a folder's `block.json`.
+/// The result of reading the metadata file `block.json` in the folder of a block.
 #[derive(Clone, Debug)]
 pub(crate) enum StoredMeta {
     Read(Arc<BlockMeta>),
@@ -61,8 +61,8 @@ impl Inventory {
         self.files.get(&block).map_or(0, |files| files.values().sum())
     }
 
-    /// Corrects a listing that was taken between the states `before` and `after`. The listing may have missed files of
-    /// blocks that became live meanwhile, and may show files that another sweeper has deleted.
+    /// Corrects the file listing for catalog changes that happened while it ran. `before` and `after` are the catalog states at its start
+    /// and end. The listing may lack files of blocks that were added meanwhile, and may show files that another process has deleted.
     pub(crate) fn catch_up(&mut self, before: &CatalogState, after: &CatalogState) {
         self.files.retain(|block, _| after.lists_block(*block) || !before.removed.contains_key(block));
         for meta in after.blocks.values().filter(|meta| !before.blocks.contains_key(&meta.ulid)) {
@@ -75,7 +75,7 @@ impl Inventory {
     /// may have started with it.
     pub(crate) fn is_complete(&self, meta: &BlockMeta) -> bool {
         let is_listed = |files: &BTreeMap<String, u64>| {
-            // An abridged catalog entry does not list the files, so compare their total size instead.
+            // A shortened catalog entry does not list the block's files, so compare their total size instead.
             let tables = files.iter().filter(|(name, _)| name.ends_with(".parquet"));
             let has_all_bytes = !meta.files.is_empty() || tables.map(|(_, bytes)| bytes).sum::<u64>() >= meta.bytes;
             let has_file = |file: &FileMeta| files.get(&file.name) == Some(&file.bytes);
@@ -92,7 +92,7 @@ impl CatalogStore {
         Ok(self.take_inventory(tenant).await?.blocks().collect())
     }
 
-    /// Returns the live blocks of `state` that have a missing or truncated file in this bucket.
+    /// Returns the blocks that `state` lists for queries, but that have a missing or truncated file in this bucket.
     pub async fn incomplete_blocks(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,5 @@
-//! The keys of the catalog's objects. Every key contains the tenant (promise P4).
+//! The object keys under which catalogs are stored. Every key contains the tenant id, so that tenants never see each other's data (promise
+//! P4).
 
 use flamelake_model::TenantId;
 use flamelake_object_storage::ObjectEntry;
@@ -13,7 +14,8 @@ pub(crate) fn segment(log: &str, seq: u64) -> String {
     format!("{LOGS}{log}/{seq:020}")
 }
 
-/// Whether an object below `log/` may contain rows. The first segment of a log in a bucket is always empty.
+/// Whether an object below `log/` may contain profiles. Each such object is one segment of a write-ahead log, and the first segment of a
+/// log in a bucket is always empty.
 pub(crate) fn may_hold_rows(key: &str) -> bool {
     key.split('/').nth(3).is_some_and(|name| name.parse() != Ok(1_u64))
 }

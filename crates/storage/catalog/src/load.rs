@@ -1,4 +1,5 @@
-//! Loads a confirmed state, starting from the cached state or from the newest checkpoint (docs/design/catalog.md#reading).
+//! Loads the newest state of a catalog, and confirms with the bucket that no later commit exists. It starts from the cached state or from
+//! the newest checkpoint (docs/design/catalog.md#reading).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,33 +14,34 @@ use crate::chain::{ChainObject, CommitIds, PREFETCH_COMMITS};
 use crate::repair::RepairContext;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// How often a cached state is checked against a listing of the bucket. Requesting the next version cannot reveal that
-/// the whole catalog was lost; only a listing can.
+/// How often a cached catalog state is checked against a listing of the bucket. A normal load only checks whether the next commit exists,
+/// which cannot reveal that the whole catalog was lost.
 const LIST_EVERY: Duration = Duration::from_secs(60);
 
-/// Maximum number of attempts to load a chain that changes each time it is listed.
+/// Maximum number of attempts to load a catalog whose objects change each time they are listed.
 const LOAD_ATTEMPTS_MAX: u32 = 16;
 
-/// Whether a load compares its state with a listing.
+/// When loading a catalog also lists its objects in the bucket, to detect lost commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListingPolicy {
     /// List only if the last listing is older than [`LIST_EVERY`].
     IfDue,
-    /// Always list.
+    /// List the catalog's objects on every load.
     Now,
     /// List only if the cached state cannot be updated from the following commits.
     IfNeeded,
 }
 
 impl CatalogStore {
-    /// Returns the newest state, confirmed by a request that was sent after this call began. If nothing has changed, that is one small
-    /// request.
+    /// Returns the newest state of the tenant's catalog. It includes every commit that finished before this call began. If the catalog has
+    /// not changed, this usually costs one small request.
     #[boxed]
     pub async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfDue).await?.state)
     }
 
-    /// Like [`load`](Self::load), but always compares with a listing, which shows whether versions in the middle of the chain were lost.
+    /// Like [`load`](Self::load), but always lists the catalog's objects too. The listing shows whether earlier commits have disappeared
+    /// from the bucket.
     #[boxed]
     pub async fn load_with_listing(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
@@ -83,7 +85,8 @@ impl CatalogStore {
                 Some(known) if listing == ListingPolicy::Now || self.is_listing_due(&known) => {
                     self.catch_up_and_compare(tenant, known, commit_ids).await?
                 }
-                // This state was repaired only in memory, so the bucket has no commits with which to confirm it.
+                // This process repaired the catalog in memory, but could not store the result. The bucket therefore has no later commits to
+                // apply.
                 Some(known) if known.store_error.is_some() => Some(known),
                 Some(known) => self.catch_up(tenant, known, commit_ids).await?,
                 None => None,
@@ -101,7 +104,8 @@ impl CatalogStore {
     }
 
     fn is_listing_due(&self, known: &ConfirmedState) -> bool {
-        // After a repair that could not be stored, list more often, because each listing tries to store it again.
+        // If a repaired catalog could not be stored, list more often. Each load that lists the catalog also tries to store the repair
+        // again.
         let every = if known.store_error.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
         known.listed_at.elapsed(&self.inner.clock) >= every
     }
@@ -114,8 +118,8 @@ impl CatalogStore {
         known: ConfirmedState,
         commit_ids: &mut CommitIds,
     ) -> Result<Option<ConfirmedState>, CatalogError> {
-        // Fall back to a full load, because only a full load compares a missing catalog with the blocks, or stores a
-        // repair.
+        // Fall back to a full load in two cases. If the catalog is empty, only a full load checks whether blocks exist anyway. If a repair
+        // could not be stored, only a full load retries it.
         if known.state.version == 0 || known.store_error.is_some() {
             return Ok(None);
         }
@@ -127,13 +131,13 @@ impl CatalogStore {
             self.read_chain_object(tenant, known_version),
             self.catch_up(tenant, known, commit_ids)
         )?;
-        // The cached version was lost from the bucket, and another commit has reused its number.
+        // The commit that the cached state ends with was lost from the bucket, and a different commit now has its version number.
         if matches!(stored, ChainObject::Commit(commit) if known_id.is_some_and(|id| id != commit.id)) {
             return Ok(None);
         }
         let last = listed.last_version();
         let read = match read {
-            // A commit happened between the two requests.
+            // A new commit was stored after the cached state was updated, but before the listing.
             Some(read) if read.state.version < last => self.catch_up(tenant, read, commit_ids).await?,
             read => read,
         };
@@ -141,8 +145,11 @@ impl CatalogStore {
         Ok(read.filter(agrees).map(|read| ConfirmedState { listed_at, ..read }))
     }
 
-    /// Applies the versions after a known state until one is absent. Returns `None` at a seal or damage, or if the state was confirmed too
-    /// long ago. In that case, versions may have been deleted and then recreated by a suspended writer.
+    /// Reads and applies the commits that follow the `known` state, until the next version does not exist.
+    ///
+    /// Returns `None` if the caller must load the catalog in full. That happens at a damaged commit, at a seal (the marker with which a
+    /// repair ends the old commits), or if `known` is too old. After a long time, later commits may have been cleaned up, and a suspended
+    /// writer may have reused their version numbers.
     async fn catch_up(
         &self,
         tenant: &TenantId,
@@ -173,11 +180,12 @@ impl CatalogStore {
         }
     }
 
-    /// Whether a confirmation from the time `at` is too old to rely on, because half of `catalog.delete-delay` has
-    /// passed.
+    /// Whether a catalog state that was the newest at the time `at` is too old to build on. That is the case after half of
+    /// `catalog.delete-delay`, because the commits that followed it may soon be deleted.
     pub(crate) fn is_stale(&self, at: Moment) -> bool {
         let kept = self.inner.config.delete_delay;
-        // With a delay of 0, every read would be stale before it ends.
+        // If `catalog.delete-delay` is 0, use one second instead. Otherwise every state would count as too old before its read has
+        // finished.
         let kept = if kept.is_zero() { Duration::from_secs(1) } else { kept };
         at.elapsed(&self.inner.clock) >= kept / 2
     }
@@ -189,14 +197,15 @@ impl CatalogStore {
         commit_ids: &mut CommitIds,
         repairing: &mut RepairContext,
     ) -> Result<ConfirmedState, CatalogError> {
-        // Read the last seen state before listing the catalog. The listing must then contain its version, unless that
-        // version was lost.
+        // Take the last state that this process saw before listing the catalog, not after. If the listing then ends below that state's
+        // version, commits were really lost.
         repairing.known = self.cache_for(tenant).last_seen(tenant);
         let mut has_read_twice = false;
         for _ in 0..LOAD_ATTEMPTS_MAX {
             let mut chain = self.read_chain(tenant, commit_ids).await?;
             self.detect_lost_commits(tenant, &mut chain, repairing).await?;
-            // A listing is not a snapshot, and a sweeper may be running. Real damage is still there on a second read.
+            // Read once more before reporting damage. A listing is not atomic, so a concurrent cleanup of old commits can look like damage.
+            // Real damage is still there on the second read.
             if !chain.damage.is_empty() && !std::mem::replace(&mut has_read_twice, true) {
                 continue;
             }

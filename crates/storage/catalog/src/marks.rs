@@ -1,8 +1,8 @@
-//! Open marks record which write-ahead logs may hold rows of a tenant that are not in blocks yet
+//! An *open mark* is a catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet
 //! (docs/design/tenants.md#open-marks).
 //!
-//! A mark is stored as the watermark of a log that does not exist. Earlier releases preserve such entries in their
-//! checkpoints, whereas they would drop a new field.
+//! A mark is stored in the map of watermarks (the last flushed segment of each log), under a key that names no real log. Earlier releases
+//! keep unknown keys of that map in their checkpoints, whereas they would drop a new field.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,13 +11,16 @@ use flamelake_block::meta::Ulid;
 
 use crate::{CatalogState, CatalogStore, Commit};
 
-/// The prefix of a mark's key. It cannot collide with a real log, because ingester names contain no colon.
+/// The prefix that distinguishes the key of an [`OpenMark`] from the name of a real write-ahead log. The two cannot collide, because
+/// ingester names contain no colon.
 const PREFIX: &str = "open:";
-/// The log name in a mark that applies to all logs.
+/// The wildcard that stands for the log name in an [`OpenMark`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
 
-/// A catalog entry which records that a write-ahead log may hold rows of the tenant above its watermark. Each mark has
-/// a unique id, so a late commit that closes an earlier mark cannot close a newer one.
+/// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. A commit *opens* the mark by
+/// adding it, and *closes* it by removing it.
+///
+/// Each mark has a unique id. A delayed commit that closes an earlier mark therefore cannot close a newer mark of the same log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenMark {
     log: String,
@@ -25,7 +28,8 @@ pub struct OpenMark {
 }
 
 impl OpenMark {
-    /// Returns the marked log as `<ingester>/<epoch>`, or `None` if marks were lost and any log may hold rows.
+    /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this mark applies
+    /// to all logs, which happens after a catalog repair.
     pub fn log(&self) -> Option<&str> {
         Some(self.log.as_str()).filter(|log| *log != ANY_LOG)
     }
@@ -35,12 +39,14 @@ impl OpenMark {
         Some(self.log()?.split_once('/')?.0)
     }
 
-    /// Returns the key under which the mark is stored in a commit's `covered` and `drop_logs`.
+    /// Returns the key under which this entry is stored. A commit lists the key in `covered` to add the entry, and in `drop_logs` to remove
+    /// it.
     pub(crate) fn key(&self) -> String {
         format!("{PREFIX}{}/{}", self.log, self.id)
     }
 
-    /// Parses the stored key of a mark. Returns `None` if the key names a real log.
+    /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
+    /// [`OpenMark`].
     pub fn from_key(key: &str) -> Option<Self> {
         let (log, id) = key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
@@ -56,7 +62,8 @@ impl fmt::Display for OpenMark {
 }
 
 impl Commit {
-    /// Creates a commit that only opens and closes marks.
+    /// Creates a commit that adds the entries `open`, removes the entries `close`, and changes no blocks. Each entry says that a
+    /// write-ahead log may hold unflushed rows.
     pub fn for_marks(open: &[OpenMark], close: &[OpenMark]) -> Self {
         let covered = open.iter().map(|mark| (mark.key(), (0, 1))).collect();
         Self { covered, drop_logs: close.iter().map(OpenMark::key).collect(), ..Self::default() }
@@ -64,19 +71,22 @@ impl Commit {
 }
 
 impl CatalogState {
-    /// Returns the ingesters that have an open mark, or `None` if marks were lost and any ingester may hold rows.
+    /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet. Returns `None` if any ingester
+    /// may hold such rows, because a catalog repair has lost this information.
     pub fn marked_ingesters(&self) -> Option<BTreeSet<&str>> {
         self.marks.iter().map(OpenMark::ingester).collect()
     }
 }
 
 impl CatalogStore {
-    /// Generates a new mark for a log. The mark takes effect only once a commit has opened it.
+    /// Generates a new [`OpenMark`], which says that the write-ahead log `log` may hold unflushed rows. It takes effect only once a commit
+    /// has added it to the catalog.
     pub fn new_mark(&self, log: &str) -> OpenMark {
         OpenMark { log: log.to_owned(), id: self.new_id() }
     }
 
-    /// Generates a mark that applies to all logs. A repair replaces all other marks with it.
+    /// Generates an [`OpenMark`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other marks
+    /// with it.
     pub(crate) fn new_mark_for_all_logs(&self) -> OpenMark {
         self.new_mark(ANY_LOG)
     }

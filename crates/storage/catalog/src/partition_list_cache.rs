@@ -11,15 +11,15 @@ use flamelake_model::TenantId;
 use crate::CatalogConfig;
 use crate::footprint::text_bytes;
 
-/// Partition lists may use `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
+/// The cached lists of block partitions may use the fraction `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
 const CACHE_SHARE: usize = 4;
 /// Estimated overhead of one cached partition list or service: its map entry and its allocation.
 const OVERHEAD_BYTES: usize = 128;
-/// Minimum time between two clearings of a full cache. The cache is cleared as a whole, because with LRU eviction a
-/// query that needs more lists than fit would get no cache hits.
+/// Minimum time between two clearings of the full cache. The cache is cleared as a whole instead of evicting the least recently used list.
+/// With LRU, a query that needs more lists than fit would evict each list before its next use.
 const FULL_FOR: Duration = Duration::from_secs(15 * 60);
 
-/// The partitions of a block.
+/// The partitions of a block. A partition is the part of a block that holds the data of one service.
 pub type PartitionList = Arc<[ListedPartition]>;
 
 /// The metadata of one partition that is needed to plan a query.
@@ -37,7 +37,7 @@ pub struct ListedPartition {
     pub samples: u64,
 }
 
-/// A service with the profile types that it has in a partition.
+/// The name of a service, and the profile types for which one block partition has data of that service.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct Service {
     /// Value of the label `service_name`.

@@ -1,4 +1,4 @@
-//! Decides which rows a delete matches, and finds them in a block.
+//! Decides which rows a delete request matches, and finds them in a block.
 
 use flamelake_block::meta::{BlockMeta, LABELS_OF_ALL_SUMS, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
@@ -22,7 +22,7 @@ pub struct DeletePredicate {
 }
 
 impl DeletePredicate {
-    /// Validates the parts of a request. Both ends of the range are inclusive.
+    /// Parses and validates the selector, profile type and time range of a delete request. Both ends of the range are inclusive.
     pub fn parse(
         selector: &str,
         profile_type: Option<&str>,
@@ -38,8 +38,10 @@ impl DeletePredicate {
         Ok(Self { selector: Selector::parse(selector)?, profile_type: profile_type.map(str::to_owned), range })
     }
 
-    /// Returns the time range in which the rows of a series are deleted, or `None` if the series is not affected. An
-    /// hourly sum is deleted only if all of its profiles are known to match.
+    /// Returns the time range in which the rows of a series are deleted, or `None` if the series is not affected.
+    ///
+    /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
+    /// match.
     pub fn deleted_range(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
         let range = self.lost_labels(block, labels)?.is_empty().then_some(self.range)?;
         if hourly::is_hourly(labels) { self.whole_hours() } else { Some(range) }
@@ -53,10 +55,13 @@ impl DeletePredicate {
         TimeRange::new(TimestampMs(start), TimestampMs(end)).ok()
     }
 
-    /// Returns the labels in the selector that a series may have lost when it became an hourly sum. An empty list means
-    /// that the series matches. Returns `None` if the selector or the profile type rejects the series.
+    /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums.
+    ///
+    /// Returns the selector's labels that cannot be tested because they may have been dropped. An empty list means that the series matches.
+    /// Returns `None` if the selector or the profile type rejects the series.
     pub fn lost_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
-        // Empty profiles have the labels of their process too, so a delete must find them.
+        // A profile without samples is stored under the labels of its process, plus a marker label. Remove the marker, so that the delete
+        // matches such profiles too.
         let labels = empty_profile::unmark(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
@@ -70,15 +75,17 @@ impl DeletePredicate {
         self.profile_type.as_deref().is_none_or(is_type).then_some(lost)
     }
 
-    /// Returns the part of the delete that also applies to hourly sums: the whole hours of its range. Returns `None` if
-    /// there are no whole hours, or if the selector uses a label that hourly sums may drop.
+    /// Returns this predicate with its time range narrowed to whole hours. The result can be applied to old data that is stored as one sum
+    /// per hour.
+    ///
+    /// Returns `None` if the range contains no whole hour, or if the selector uses a label that the hourly sums may drop.
     pub fn restricted_to_hourly_sums(&self) -> Option<Self> {
         let is_kept = self.selector.matchers().iter().all(|matcher| LABELS_OF_ALL_SUMS.contains(&matcher.name()));
         Some(Self { range: self.whole_hours().filter(|_| is_kept)?, ..self.clone() })
     }
 
-    /// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type cannot exclude a block, because
-    /// the entry does not list the types of empty profiles.
+    /// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type is not checked, because the entry
+    /// omits the types of profiles that have no samples.
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))

@@ -1,4 +1,5 @@
-//! Set operations on log ranges and shards, which allow blocks to be compared without reading their tables.
+//! Set operations that show whether two blocks hold the same rows, without reading their tables. A block's rows are described by its log
+//! ranges (segments of write-ahead logs) and its shard (a hash range of services).
 
 use std::collections::BTreeMap;
 
@@ -6,15 +7,16 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 
-/// Whether the block comes from a flush that wrote several blocks, and is not the last of them. Such a block is never
-/// merged. It is written with `PARTITIONS_MAX` partitions, but the threshold is lower because a delete can remove some
-/// partitions.
+/// Whether the block is one of several that a single flush wrote, other than the last one. Such a block is never merged.
+///
+/// A flush starts another block when one reaches `PARTITIONS_MAX` partitions, so the block is recognised by its number of partitions. The
+/// threshold is lower than that maximum, because a delete can remove some partitions.
 pub fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
 }
 
-/// A set of rows, described by pairs of a shard and ranges of write-ahead logs. A row belongs to the set if its service
-/// is in the shard and it is in one of the ranges.
+/// A set of rows, stored as pairs of a shard (a hash range of services) and ranges of write-ahead log segments. A row is in the set if, for
+/// one pair, its service is in the shard and its segment is in one of the ranges.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RowSet(Vec<(Shard, Vec<LogRange>)>);
 
@@ -65,19 +67,21 @@ impl RowSet {
     }
 }
 
-/// Whether the two lists have rows of a log in common.
+/// Whether a range in `a` overlaps a range in `b` of the same write-ahead log.
 pub(crate) fn any_overlap(a: &[LogRange], b: &[LogRange]) -> bool {
     a.iter().any(|a| b.iter().any(|b| a.overlaps(b)))
 }
 
-/// Whether the shards and log ranges of two blocks overlap, so that the blocks may contain the same rows.
+/// Whether two blocks may contain the same rows. That is the case if both their shards (hash ranges of services) and their ranges of the
+/// write-ahead log overlap.
 pub(crate) fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
     a.shard.overlaps(b.shard) && any_overlap(&a.log_ranges, &b.log_ranges)
 }
 
-/// Returns the indexes of all pairs of blocks that [share rows](share_rows). A pair can occur more than once. Blocks
-/// are compared only within a shard and with the larger shards that contain it, because all shards of a time window
-/// have the same log ranges.
+/// Returns the indexes of all pairs of blocks that [may contain the same rows](share_rows). A pair can occur more than once.
+///
+/// A time window can be split into many shards (blocks with a hash range of the services), which all have the same log ranges. So a block
+/// is compared only with blocks of the same shard, or of a larger shard that contains it.
 pub(crate) fn overlapping_block_pairs(blocks: &[&BlockMeta]) -> Vec<(usize, usize)> {
     let mut by_shard: BTreeMap<Shard, Vec<usize>> = BTreeMap::new();
     for (at, meta) in blocks.iter().enumerate() {

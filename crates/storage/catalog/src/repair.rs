@@ -1,8 +1,8 @@
-//! Repairs a catalog that is damaged, absent or behind its blocks (docs/design/catalog.md#repair).
+//! Repairs a catalog that is damaged or absent, or that has lost the commits of some stored blocks (docs/design/catalog.md#repair).
 //!
-//! A repair first *seals* the old chain: it puts an object under the next version, which blocks further commits and names the version at
-//! which the catalog continues. So all processes move to the same result, a checkpoint at that much higher version. The damaged objects
-//! stay where they are.
+//! A repair first *seals* the old chain of commits: it stores a marker object under the next version number. The marker blocks further
+//! commits, and names a much higher version at which the catalog continues. The repaired state is stored as a checkpoint at that version,
+//! so all processes find the same result. The damaged objects stay where they are.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -24,26 +24,27 @@ use crate::commit::Seal;
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// The blocks that a repair made live, and the state after it.
+/// The ids of the blocks that a repair added to the catalog, and the catalog state after the repair.
 pub(crate) type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 
-/// How long a writer has to commit an uploaded block before another process adopts the block. Adopting earlier would be
-/// safe too, but would cause needless commits.
+/// How long the writer of an uploaded block has to commit it. After that, another process adds the block to the catalog. Doing so earlier
+/// would be safe too, but would cause needless commits.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 
 /// Upper bound of the random offset that is added to the version of a repaired catalog.
 const VERSION_SPREAD: u128 = 1 << 20;
 
-/// The inputs of a repair that do not come from the catalog's objects, and its result.
+/// What this process knows in addition to the stored catalog when it repairs that catalog. It also collects the blocks that the repair
+/// adds.
 #[derive(Debug, Default)]
 pub(crate) struct RepairContext {
-    /// The last state that this process saw before the repair. Only its version and watermarks are reliable, because
-    /// the cache may have evicted the rest.
+    /// The last catalog state that this process saw before the repair. Only its version and its watermarks (the last flushed segment of
+    /// each log) are reliable, because the cache may have evicted the rest.
     pub(crate) known: Option<Arc<CatalogState>>,
-    /// The caller's evidence that commits were lost although the chain is readable. It is cleared once any process has
+    /// Why the caller believes that commits were lost, although all stored commits are readable. It is cleared once any process has
     /// repaired the catalog.
     pub(crate) evidence: Option<String>,
-    /// Blocks that this process has made live.
+    /// The blocks that this process has added to the catalog during the repair.
     pub(crate) adopted: Vec<Ulid>,
 }
 
@@ -54,11 +55,11 @@ pub struct Verification {
     pub state: CatalogState,
     /// The key of each damaged catalog object, and what is wrong with it.
     pub damage: Vec<(String, String)>,
-    /// Complete blocks that a repair would make live.
+    /// Blocks that have all their files and that a repair would add to the catalog.
     pub adoptable: Vec<Ulid>,
-    /// Live blocks with missing files.
+    /// Blocks that the catalog lists for queries, but that have missing files.
     pub incomplete: Vec<Ulid>,
-    /// Blocks that are neither live nor safe to delete, each with the reason.
+    /// Blocks that queries do not read, but that are not safe to delete either. Each comes with the reason.
     pub kept: BTreeMap<Ulid, KeepReason>,
 }
 
@@ -71,8 +72,8 @@ impl CatalogStore {
         let mut audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
         self.confirm_duplicates(tenant, &mut audit, |_| true).await?;
         if let Some(proof) = self.proof_of_loss(&state, &audit).filter(|_| damage.is_empty()) {
-            // Report the loss only if the catalog has not changed since it was read. New commits and merges would look
-            // like lost ones.
+            // Report lost commits only if the catalog has not changed since it was read. Otherwise blocks that were committed or merged
+            // meanwhile would look like evidence of lost commits.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 damage.note(keys::catalog_folder(tenant), proof);
             }
@@ -81,8 +82,8 @@ impl CatalogStore {
         Ok(Verification { state, damage: damage.objects, adoptable, incomplete: audit.incomplete, kept: audit.kept })
     }
 
-    /// Returns the complete blocks that `state` does not list and whose rows are in no live block. Either their flush has not committed
-    /// yet, or their commit was lost. Takes a single request if no block is unlisted.
+    /// Returns the fully uploaded blocks that `state` does not list, and whose rows are in none of the blocks that queries read. Either
+    /// their flush has not committed yet, or their commit was lost. If `state` lists every stored block, this takes a single request.
     #[boxed]
     pub async fn uncommitted_blocks(
         &self,
@@ -104,8 +105,8 @@ impl CatalogStore {
         self.repair_if_damaged(tenant, Some(evidence)).await
     }
 
-    /// Reads the whole chain, and repairs it if it is damaged or if there is `evidence` of lost commits. The future is boxed, so that its
-    /// code is not compiled again into each caller.
+    /// Reads the catalog from its stored checkpoint and commits. Repairs it if it is damaged, or if there is `evidence` of lost commits.
+    /// The future is boxed, so that its code is not compiled again into each caller.
     pub(crate) fn repair_if_damaged<'a>(
         &'a self,
         tenant: &'a TenantId,
@@ -119,8 +120,8 @@ impl CatalogStore {
         })
     }
 
-    /// Records damage that the catalog's own objects do not show: the chain ends below a version that this process has
-    /// seen, or the catalog is missing although blocks exist.
+    /// Records a loss of commits that reading the stored commits cannot reveal. There are two signs of it. Either the catalog ends below a
+    /// version that this process has seen, or it is missing although blocks exist.
     pub(crate) async fn detect_lost_commits(
         &self,
         tenant: &TenantId,
@@ -135,7 +136,7 @@ impl CatalogStore {
         }
         if state.version < known {
             let reason = format!(
-                "the catalog ends at version {}, but this process has already read version {known}",
+                "catalog commits are missing: the catalog ends at version {}, but this process has already read version {known}",
                 state.version
             );
             chain.damage.note(folder, reason);
@@ -152,14 +153,16 @@ impl CatalogStore {
         if state.version > 0 {
             return audit.proof_of_loss(state);
         }
-        // Without a catalog, any block is evidence of a loss, except for the first flush of a new tenant.
+        // Blocks without a catalog suggest that the catalog was lost. The exception is a new tenant, whose first block is uploaded shortly
+        // before its first commit.
         let is_old = audit.inventory.blocks().any(|block| self.is_commit_overdue(block, Duration::ZERO));
         let is_damaged = audit.proof_of_loss(state).is_some() || (is_old && audit.changes_state());
         is_damaged
             .then(|| format!("the catalog is missing, although {} blocks exist", audit.inventory.blocks().count()))
     }
 
-    /// Whether the block's commit should have arrived by now, judged by the time in its id or by how long it was seen unlisted.
+    /// Whether the writer of an uploaded block should have committed it by now. The block's age is taken from the timestamp in its id, or
+    /// from `seen_for`, the time for which it was observed outside the catalog.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
         seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.unix_ms_ago(within))
@@ -171,9 +174,10 @@ impl CatalogStore {
         apart < COMMIT_WITHIN.min(self.inner.config.orphan_grace)
     }
 
-    /// Seals the damaged chain and stores the repaired state. Returns `None` if the caller should read the catalog
-    /// again, because this or another process has stored a repair. Returns `Some` with the repaired state if it could
-    /// not be stored; only queries may use that state.
+    /// Blocks further commits to the damaged catalog with a marker object (the seal), and stores the repaired state.
+    ///
+    /// Returns `None` if the caller should read the catalog again, because this or another process has stored a repair. Returns `Some` with
+    /// the repaired state if it could not be stored; only queries may use that state.
     pub(crate) async fn repair_chain(
         &self,
         tenant: &TenantId,
@@ -188,8 +192,8 @@ impl CatalogStore {
             Some(_) => Ok(PutOutcome::Created),
             None => self.inner.bucket.put_if_absent(&keys::commit(tenant, next), own_seal.to_bytes().into()).await,
         };
-        // Start over if another process has taken this version. Also start over after a long suspension, because the
-        // seal may then have reused a version that was already deleted.
+        // Start over if another process has written this version first. Also start over if this process was suspended for long. The marker
+        // that it just wrote may then have reused the version number of a commit that was already cleaned up.
         if matches!(sealed, Ok(PutOutcome::AlreadyExists)) || self.is_stale(listed_at) {
             return Ok(None);
         }
@@ -201,7 +205,8 @@ impl CatalogStore {
             damage.note(keys::catalog_folder(tenant), proof);
         }
         self.apply_audit(&mut state, &audit, &damage, &known);
-        // If another process has sealed the chain, finish its repair under the version that it chose.
+        // If another process has already begun a repair, its marker (`seal`) names the version of the repaired catalog. Finish the repair
+        // under that version.
         state.version = seal.unwrap_or(own_seal).continues_at;
         state.id = Some(self.new_id());
         let stored = match sealed {
@@ -218,28 +223,30 @@ impl CatalogStore {
         self.report_repair(tenant, &state, &audit, &damage);
         repairing.adopted.extend(audit.adoptable.iter().map(|meta| meta.ulid));
         let Err(error) = stored else { return Ok(None) };
-        warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored");
-        // Reset the version, so that any repair that is stored later has a higher version than this in-memory state.
+        warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored; queries use it from memory, and storing it will be retried");
+        // The repair exists only in memory, so go back to the old version number. A repair that is stored later then has a higher version
+        // than this state.
         state.version = (next - 1).max(known.version);
         Ok(Some(ConfirmedState { store_error: Some(error.into()), ..ConfirmedState::listed(state, listed_at) }))
     }
 
-    /// Chooses the version number of a repaired catalog. It is partly random, because an earlier repair may have been
-    /// lost too. A process that has cached that repair must not confuse it with the new one.
+    /// Chooses the version number of a repaired catalog. The number is partly random, because an earlier repaired catalog may have been
+    /// lost too. A process that still caches that one must not mistake the new one for the same version.
     fn fresh_version_above(&self, version: u64) -> u64 {
         let now_us = u64::try_from(self.inner.clock.unix_nanos() / 1000).unwrap_or(0);
         let offset = (self.inner.clock.random() % VERSION_SPREAD) as u64;
         now_us.max(version.saturating_add(1)).saturating_add(offset)
     }
 
-    /// Applies the result of an audit to `state`: adopts and drops blocks, raises the watermarks, and records the rows
-    /// that are lost. `known` is the last state that this process saw before.
+    /// Updates `state` with the result of an audit, which compares the catalog with the stored blocks. It adds and drops blocks, raises
+    /// each log's watermark (its last flushed segment), and records which rows are lost. `known` is the last state that this process saw
+    /// before the repair.
     pub(crate) fn apply_audit(&self, state: &mut CatalogState, audit: &Audit, damage: &Damage, known: &CatalogState) {
         // Restore the format, because the commit that upgraded it may be among the lost commits.
         state.raise_format(audit.adoptable.iter().map(|meta| meta.version).fold(known.format, u32::max));
         for block in &audit.displaced {
-            // Do not add the block to `removed`. As an unlisted block, it is deleted only after an audit has proved
-            // that it is not needed.
+            // Do not add the block to `removed`, whose files are deleted after a fixed delay. A block that the catalog does not list at all
+            // is deleted only once its rows are proved to be unneeded.
             state.blocks.remove(block);
         }
         for meta in &audit.adoptable {
@@ -247,8 +254,8 @@ impl CatalogStore {
             state.reasons.remove(&meta.ulid);
             state.insert(meta);
         }
-        // Raise each watermark over all rows that are in blocks, were deleted, or were covered before. An ingester would otherwise replay
-        // them from its log.
+        // Raise each log's watermark (its last flushed segment) past all rows that are in blocks, were deleted, or counted as flushed
+        // before. An ingester would otherwise replay those rows from its write-ahead log.
         let before = state.covered.clone();
         let held = state.blocks.values().flat_map(|meta| &meta.log_ranges);
         let ends = held.chain(audit.erased.ranges()).map(|range| (&range.log, &range.to));
@@ -257,28 +264,31 @@ impl CatalogStore {
             *covered = (*to).max(*covered);
         }
         if damage.base_lost {
-            // Without the start of the chain, lost rows cannot be distinguished from expired rows.
+            // The beginning of the catalog's history is missing, so rows that were lost cannot be distinguished from rows that expired.
             state.lost.clear();
         } else {
-            // Rows that a watermark has just passed are lost, unless a block holds them or a delete has removed them.
+            // Look at the log segments between each old watermark and the raised one. Their rows now count as flushed, so they are lost
+            // unless a block holds them or a delete has removed them.
             let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
             let mut lost = RowSet::new(Shard::WHOLE, &whole);
             lost.add(audit.left_out.clone());
             let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&audit.erased);
-            // Remove duplicates, because the same log range can be missing from several shards.
+            // Remove duplicates. Lost rows are tracked per shard (a hash range of services), and several shards can lack the same range of
+            // a log.
             let mut seen = HashSet::new();
             state.lost = lost.ranges().filter(|range| seen.insert(*range)).cloned().collect();
         }
         let stored: BTreeSet<Ulid> = audit.inventory.blocks().collect();
         state.unexplained.retain(|block| stored.contains(block) && !state.blocks.contains_key(block));
         if !damage.is_empty() {
-            // Lost commits may have opened or closed marks.
+            // The lost commits may have changed which write-ahead logs hold unflushed rows of the tenant. So record that any log may hold
+            // some.
             state.marks = [self.new_mark_for_all_logs()].into();
             state.unexplained.extend(audit.blocks_without_meta());
-            // A lost commit may have raised the floor, so raise it again. Capping the floor at the newest block limits
-            // the effect of a wrong clock.
+            // Raise the floor (the block id at or below which no block can be added), because a lost commit may have raised it. Never raise
+            // it past the newest block, in case the clock is wrong.
             let floor_ms = u64::try_from(self.unix_ms_ago(self.inner.config.orphan_grace)).unwrap_or(0);
             let newest = stored.last().copied().unwrap_or(Ulid::nil());
             state.floor = state.floor.max(Ulid::from_parts(floor_ms, 0).min(newest));

@@ -1,7 +1,9 @@
-//! Selects blocks so that no row counts twice and as few rows as possible are left out (docs/design/catalog.md#repair). Does no I/O.
+//! Chooses the blocks of a repaired catalog, so that no row counts twice and as few rows as possible are left out
+//! (docs/design/catalog.md#repair). Does no I/O.
 //!
-//! The blocks that were live held every row exactly once, and every other block repeats some of their rows. A block with rows that no other
-//! block holds must therefore have been live. Selecting such blocks first recovers the old set, or one with the same rows.
+//! Before the damage, the catalog's blocks held every row exactly once. Any other stored block only repeats some of their rows. So if a
+//! block has rows that no other block holds, it must have been in the catalog. Selecting such blocks first recovers the old set of blocks,
+//! or a set with the same rows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,18 +14,18 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use crate::erasures::StoredDeletes;
 use crate::ranges::{RowSet, is_part_of_a_flush, overlapping_block_pairs};
 
-/// A block that is compared with the others.
+/// A stored block that may become part of the repaired catalog.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) meta: Arc<BlockMeta>,
     pub(crate) is_live: bool,
-    /// Whether the block may be selected. This is false if, for example, files are missing. The blocks that overlap it
-    /// are determined either way.
+    /// Whether the block may be selected for the catalog. This is false if, for example, files are missing. An ineligible block is still
+    /// compared with the others, to find which of them hold the same rows.
     pub(crate) is_eligible: bool,
 }
 
-/// The candidates, their rivals, and which of them are selected. Two blocks are rivals if they hold some of the same rows. All indexes
-/// refer to `candidates`.
+/// The state of choosing blocks for a repaired catalog: the candidate blocks, their rivals, and which are selected. Two blocks are rivals
+/// if they hold some of the same rows. All indexes refer to `candidates`.
 #[derive(Debug)]
 pub(crate) struct Selection<'a> {
     erasures: &'a StoredDeletes,
@@ -42,8 +44,8 @@ enum Choice {
 }
 
 impl<'a> Selection<'a> {
-    /// Selects among the candidates. With `trusts_live`, live blocks are assumed not to overlap each other, because an
-    /// undamaged chain guarantees that.
+    /// Chooses a set of candidate blocks in which no row occurs twice. If `trusts_live` is true, blocks that are already in the catalog are
+    /// assumed not to overlap each other. An undamaged catalog guarantees that.
     pub(crate) fn new(candidates: Vec<Candidate>, erasures: &'a StoredDeletes, trusts_live: bool) -> Self {
         let rivals = find_rivals(&candidates, trusts_live);
         let mut selection = Self { choices: vec![Choice::Open; candidates.len()], candidates, rivals, erasures };
@@ -78,14 +80,14 @@ impl<'a> Selection<'a> {
         self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows of a candidate that no delete has emptied, and that are in no overlapping candidate whose state
-    /// is one of `choices`.
+    /// Returns the rows that would be missing without the candidate block `at`. Two kinds of rows are subtracted from its rows. These are
+    /// the rows of overlapping candidates whose state is in `choices`, and the rows of blocks that a delete has emptied.
     fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> RowSet {
         let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
         let meta = &self.candidates[at].meta;
         let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
-        // Do not subtract emptied rows from one of several blocks of a flush. The emptied block may be the last block
-        // of that flush, which has the same log ranges but other services.
+        // The rows of blocks that a delete has emptied are normally subtracted. Skip that if this block is one of several from the same
+        // flush. The emptied block may be the last one of that flush, which has the same log ranges but different services.
         if is_part_of_a_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
@@ -93,7 +95,7 @@ impl<'a> Selection<'a> {
         let order = Order::of(&self.candidates, self.erasures);
         let has_parts =
             self.candidates.iter().any(|candidate| candidate.meta.is_split || !candidate.meta.shard.is_whole());
-        // First select the blocks without an alternative. Then choose among the rest in order of preference.
+        // First select the blocks that have rows which no other candidate holds. Then choose among the rest in order of preference.
         self.select_needed(&order, (0..order.by_rank.len()).collect(), &mut Vec::new());
         for &at in &order.by_rank {
             if self.choices[at] != Choice::Open {
@@ -102,8 +104,9 @@ impl<'a> Selection<'a> {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // One result of an unfinished split looks like any other block. But selecting it excludes its source
-            // blocks, whose other rows are then in no block. So undo the choice if it has left rows out.
+            // A split replaces source blocks by several smaller ones, and may have been interrupted after writing only some of them. Such a
+            // partial result looks like any other block. Selecting it excludes the source blocks, and so drops their remaining rows. So
+            // undo the choice if it has left rows out.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
@@ -114,8 +117,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Selects each undecided candidate that has rows which no other undecided candidate holds. `unchecked` has the
-    /// ranks of the candidates to examine.
+    /// Selects each undecided block that has rows which no other undecided block holds. `unchecked` identifies the blocks to examine by
+    /// their rank, which is their position in the order of preference.
     fn select_needed(&mut self, order: &Order, mut unchecked: BTreeSet<usize>, decided: &mut Vec<usize>) {
         while let Some(at) = unchecked.pop_first().map(|rank| order.by_rank[rank]) {
             if self.choices[at] == Choice::Open && !self.rows_not_held_by(at, &[Choice::Open]).is_empty() {
@@ -124,8 +127,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Selects a candidate, excludes the candidates that overlap it, and adds all of them to `decided`. Returns the
-    /// ranks of the candidates that overlap a newly excluded one, because they must be examined again.
+    /// Selects the candidate block `at`, excludes the candidates that overlap it, and adds all of them to `decided`. Returns the candidates
+    /// that overlap a newly excluded one, because they must be examined again. They are identified by their position in `order`.
     fn select(&mut self, at: usize, order: &Order, decided: &mut Vec<usize>) -> BTreeSet<usize> {
         let mut affected = BTreeSet::new();
         self.choices[at] = Choice::Selected;
@@ -153,8 +156,9 @@ struct Order {
 }
 
 impl Order {
-    /// Ranks the candidates. Live blocks come first, then blocks that fewer running deletes still have to rewrite.
-    /// Among the rest, later ids come first, because a merged block has a later id than its sources.
+    /// Sorts the candidate blocks by preference. Blocks that are already in the catalog come first. Next come the blocks with the fewest
+    /// unfinished deletes that still have to rewrite them. Remaining ties go to the later id, because a merged block has a later id than
+    /// its inputs.
     fn of(candidates: &[Candidate], erasures: &StoredDeletes) -> Self {
         let mut by_rank: Vec<usize> = (0..candidates.len()).collect();
         by_rank.sort_by_key(|at| {
@@ -185,8 +189,8 @@ fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usiz
     rivals
 }
 
-/// Whether two blocks come from the same flush. Such blocks have the same log ranges but different services, except for
-/// the one service at which they were split.
+/// Whether one flush of an ingester wrote both blocks. Such blocks cover the same ranges of the write-ahead log, but hold different
+/// services. Only the service at the boundary between two blocks can be in both.
 fn are_parts_of_one_flush(a: &BlockMeta, b: &BlockMeta) -> bool {
     if !is_part_of_a_flush(a) && !is_part_of_a_flush(b) {
         return false;

@@ -11,38 +11,40 @@ use crate::entry::to_catalog_entry;
 use crate::marks::OpenMark;
 use crate::ranges::subtract;
 
-/// Number of newest blocks that are searched for an equal list of log ranges, which a new shard can then share.
+/// How many of the newest blocks are compared with a newly added block, to find an equal list of log ranges. Blocks with equal lists share
+/// one copy in memory.
 const RANGES_COMPARED: usize = 64;
 
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// The storage format. From format 2, entries are abridged and blocks can be shards. From format 3, blocks can be cut by time. It never
-    /// decreases.
+    /// The version of the catalog's storage format, which never decreases. From format 2, block entries are shortened, and a block can be a
+    /// shard with only some of the services. From format 3, blocks can be split by time.
     pub format: u32,
-    /// Increases by one with each commit, and jumps at a repair.
+    /// The catalog's version number. It increases by one with each commit, and by much more when the catalog is repaired.
     pub version: u64,
     /// The id of the commit or repair that created this version, if it is known. The version alone is not unique,
     /// because its number can be reused after commits were lost.
     pub id: Option<Ulid>,
     /// The live blocks, which queries read, by id.
     pub blocks: BTreeMap<Ulid, Arc<BlockMeta>>,
-    /// The watermark of each log `<ingester>/<epoch>`: rows up to and including this `seq` are in blocks. A missing entry means 0.
+    /// The watermark of each write-ahead log, by its name `<ingester>/<epoch>`. The rows of all segments up to and including this number
+    /// are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
-    /// Marks for the write-ahead logs that may hold rows above their watermarks.
+    /// Records which write-ahead logs may hold rows of the tenant that are not in blocks yet.
     pub marks: BTreeSet<OpenMark>,
-    /// No block with an id at or below the floor can be added. This keeps a late commit from adding a block whose files
-    /// the sweeper has deleted.
+    /// No block with this id or a lower one can be added. This keeps a delayed commit from adding a block whose files were already deleted
+    /// as garbage.
     pub floor: Ulid,
     /// Recently removed blocks whose files still exist, with the time of removal in Unix milliseconds.
     pub removed: BTreeMap<Ulid, i64>,
-    /// The log ranges whose rows are lost: they are below a watermark, but both their commit and their block are
-    /// missing.
+    /// The ranges of write-ahead logs whose rows are lost. The catalog counts these rows as flushed, but both their commit and their block
+    /// are missing.
     pub lost: Vec<LogRange>,
     /// Why each block in `removed` was removed, if its commit gave a reason.
     pub reasons: BTreeMap<Ulid, RemovalReason>,
-    /// Blocks whose folder had no `block.json` during a repair. They may have been live, so they must not be deleted as
-    /// unfinished uploads.
+    /// Blocks whose folder had no `block.json` when the catalog was repaired. They may have been in the lost catalog, so they must not be
+    /// deleted as unfinished uploads.
     pub unexplained: BTreeSet<Ulid>,
 }
 
@@ -67,45 +69,46 @@ impl Default for CatalogState {
 /// Why a commit cannot be applied to a catalog state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCommit {
-    /// A block to remove is not live, because another commit removed it.
+    /// The commit removes a block that another commit has already removed.
     #[error("cannot remove block {block} from the catalog, because it is not a live block")]
     NotLive {
         /// Id of the block.
         block: Ulid,
     },
-    /// A block to add is live already.
+    /// The commit adds a block that is already in the catalog.
     #[error("cannot add block {block} to the catalog, because it is already a live block")]
     Live {
         /// Id of the block.
         block: Ulid,
     },
-    /// The commit came so late that the sweeper may have deleted the block as garbage. The block must be built again.
+    /// The commit adds a block so late that its files may already have been deleted as garbage. The block must be built again.
     #[error(
         "cannot add block {block}, because the catalog accepts only block ids above {floor}: write the block again"
     )]
     BelowFloor {
         /// Id of the block.
         block: Ulid,
-        /// The catalog's floor, at or below which no block can be added.
+        /// The id at or below which the catalog accepts no new blocks.
         floor: Ulid,
     },
-    /// The commit's range is empty or does not start at the log's watermark.
-    #[error("the commit covers log {log} from segment {from} to {to}, but blocks cover it up to segment {at}")]
+    /// The commit's range of write-ahead log segments is empty, or does not start at the log's watermark (the last segment that is already
+    /// in blocks).
+    #[error("cannot commit the segments after {from} up to {to} of the write-ahead log {log}: the range must be non-empty and start after segment {at}, the last one that is already in blocks")]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
-        /// The log's current watermark.
+        /// The last segment of the log that is already in blocks.
         at: u64,
-        /// Start of the commit's range, exclusive.
+        /// The number of the segment just before the first one that the commit covers.
         from: u64,
-        /// End of the commit's range, inclusive.
+        /// The number of the last segment that the commit covers.
         to: u64,
     },
 }
 
 impl CatalogState {
-    /// Whether the catalog has format 2 or later. Only then may the compactor write blocks of version 2, because all
-    /// members can read them.
+    /// Whether the catalog has storage format 2 or later. Only then may the compactor write blocks in block format 2, because every process
+    /// of the cluster can read them.
     pub fn is_format_2(&self) -> bool {
         self.format >= FORMAT_SHARDS
     }
@@ -118,11 +121,11 @@ impl CatalogState {
         }
     }
 
-    /// Makes a block live. From format 2 on, its entry is abridged.
+    /// Adds a block to the set that queries read. From catalog format 2 on, only a shortened form of its metadata is kept.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
         let mut entry = if self.is_format_2() { to_catalog_entry(meta) } else { Arc::clone(meta) };
-        // The shards of a time window have equal lists of log ranges, which can be long. Sharing one list saves most of
-        // their memory.
+        // When the services of a time window are split over several blocks (shards), these blocks have equal lists of log ranges. The lists
+        // can be long, so sharing one copy saves most of the entries' memory.
         let mut newest = self.blocks.values().rev().take(if meta.shard.is_whole() { 0 } else { RANGES_COMPARED });
         if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
             Arc::make_mut(&mut entry).log_ranges = other.log_ranges.clone();
@@ -130,13 +133,13 @@ impl CatalogState {
         self.blocks.insert(meta.ulid, entry);
     }
 
-    /// Returns the watermark of a log, or 0 for an unknown log.
+    /// Returns the number of the last segment of a write-ahead log whose rows are in blocks (the watermark), or 0 for an unknown log.
     pub fn watermark(&self, log: &str) -> u64 {
         self.covered.get(log).copied().unwrap_or(0)
     }
 
-    /// Returns the current value for a key of [`Commit::covered`]. That is the watermark for a log, and 1 or 0 for a
-    /// mark that is open or closed.
+    /// Returns the current value for a key of [`Commit::covered`]. If the key names a write-ahead log, that is the log's last flushed
+    /// segment. If it names an [`OpenMark`], it is 1 if the catalog has that mark, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
         OpenMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
     }
@@ -173,7 +176,8 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Whether the block comes from a flush whose commit would be valid now.
+    /// Whether an ingester's flush wrote the block, and a commit that adds it would be valid now. Among other things, the block must
+    /// continue each write-ahead log exactly where the catalog's blocks end.
     pub fn accepts_flush(&self, meta: &BlockMeta) -> bool {
         let continues = |range: &LogRange| range.from == self.watermark(&range.log);
         meta.sources.is_empty()
@@ -182,8 +186,8 @@ impl CatalogState {
             && meta.log_ranges.iter().all(continues)
     }
 
-    /// Returns the last segment that blocks cover, for each log. That is the log's watermark or, if the watermark has
-    /// been dropped, the highest segment in any live block.
+    /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally records this number as the log's
+    /// watermark. If it has dropped that record, the number is taken from the log ranges of its blocks.
     pub fn log_ends(&self) -> BTreeMap<String, u64> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
@@ -197,21 +201,22 @@ impl CatalogState {
     pub(crate) fn apply(&mut self, stored: &StoredCommit) -> Result<(), String> {
         if stored.version != self.version + 1 {
             return Err(format!(
-                "the commit has version {}, but version {} was expected",
+                "the catalog commit is out of sequence: it has version {}, but the next version of the catalog is {}",
                 stored.version,
                 self.version + 1
             ));
         }
         if let Some((after, id)) = stored.after.zip(self.id).filter(|(after, id)| after != id) {
-            return Err(format!("the commit follows commit {after}, but version {} is commit {id}", self.version));
+            return Err(format!("the catalog commit names {after} as the previous commit, but the previous version ({}) was written by commit {id}", self.version));
         }
         self.check(&stored.commit).map_err(|invalid| invalid.to_string())?;
         self.apply_unchecked(stored);
         Ok(())
     }
 
-    /// Applies a commit without checking it, because an earlier commit was lost. Blocks are added and removed as usual, and watermarks
-    /// never decrease. Rows that only the lost commit covered are recorded as lost until a block that holds them is found.
+    /// Applies a commit without checking it, because an earlier commit was lost. Blocks are added and removed as usual, and a log's
+    /// watermark (its last flushed segment) never decreases. Rows that the lost commit had flushed are recorded as lost, until a block that
+    /// holds them is found.
     pub(crate) fn apply_after_damage(&mut self, stored: &StoredCommit) {
         let mut stored = stored.clone();
         for (log, (from, to)) in &mut stored.commit.covered {
@@ -229,7 +234,7 @@ impl CatalogState {
         self.reasons.get(&block).copied().unwrap_or(RemovalReason::Unknown)
     }
 
-    /// Whether the block is live, or removed but not yet destroyed.
+    /// Whether the catalog knows the block: either queries read it, or it was removed and its files are not deleted yet.
     pub(crate) fn lists_block(&self, block: Ulid) -> bool {
         self.blocks.contains_key(&block) || self.removed.contains_key(&block)
     }
@@ -243,8 +248,8 @@ impl CatalogState {
             self.reasons.extend(commit.reason.map(|reason| (*block, reason)));
         }
         for meta in &commit.add {
-            // Only a block with all services recovers lost rows, because a shard holds only some rows of its log
-            // ranges. A repair checks whether other shards hold the rest.
+            // Lost log ranges count as found again only if the block holds all services. A shard (a block with only some services) has just
+            // a part of the rows in its log ranges. A repair checks whether other shards hold the rest.
             if meta.shard.is_whole() {
                 self.lost = subtract(&self.lost, &meta.log_ranges);
             }
@@ -315,7 +320,8 @@ struct Checkpoint {
     unexplained: BTreeSet<Ulid>,
 }
 
-/// Shards with the same log ranges. The ranges are stored once, because with hundreds of ingesters they are most of an entry.
+/// Blocks that cover the same ranges of write-ahead logs, but each hold a different shard (hash range) of the services. A checkpoint stores
+/// the ranges once per group, because with hundreds of ingesters they are most of a block's entry.
 #[derive(Serialize, Deserialize)]
 struct ShardGroup {
     log_ranges: LogRanges,
@@ -329,8 +335,8 @@ impl ShardGroup {
         let mut by_address = HashMap::new();
         let mut by_content = HashMap::new();
         for meta in shards {
-            // Look the list up by its address first. Most lists are shared, and comparing addresses is cheaper than
-            // comparing content.
+            // Find the group by the memory address of its list of log ranges first. Most equal lists share one allocation, and comparing
+            // addresses is cheaper than comparing content.
             let at = *by_address.entry(meta.log_ranges.as_ptr()).or_insert_with(|| {
                 *by_content.entry(&meta.log_ranges).or_insert_with(|| {
                     groups.push(Self { log_ranges: meta.log_ranges.clone(), blocks: Vec::new() });

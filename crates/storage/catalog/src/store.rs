@@ -63,9 +63,10 @@ impl CatalogStore {
         }
     }
 
-    /// Allows this store to upgrade catalogs to later formats. `common_format` returns the highest format that all
-    /// members of the cluster can read, or `None` while some members may be unknown. `announce` is called whenever a
-    /// catalog has a higher format than any seen before.
+    /// Allows this store to upgrade catalogs to later storage formats.
+    ///
+    /// `common_format` returns the highest format that all processes of the cluster can read, or `None` while some of them may be unknown.
+    /// `announce` is called whenever a catalog has a higher format than any seen before.
     #[must_use]
     pub fn with_members(
         self,
@@ -78,15 +79,16 @@ impl CatalogStore {
         self
     }
 
-    /// Gives this store access to the settings of the admin API: which tenants were erased, and which tenants have a
-    /// retention that earlier releases would ignore.
+    /// Gives this store access to the tenant settings that were made through the admin API. The store needs to know which tenants were
+    /// erased. It also needs to know whose retention was set there, because earlier releases would ignore that retention.
     #[must_use]
     pub fn with_limits(self, limits: Arc<dyn LimitsSource>) -> Self {
         self.inner.limits.get_or_init(|| limits);
         self
     }
 
-    /// Returns how often this process has seen a tenant with this name being erased.
+    /// Returns how many times this process has seen a tenant with this name being erased. The name can be used again after an erasure, so a
+    /// changed count shows that cached data belongs to the erased tenant.
     pub fn count_removals(&self, tenant: &TenantId) -> u64 {
         self.inner.limits.get().map_or(0, |limits| limits.lives().count_removals(tenant))
     }
@@ -98,14 +100,14 @@ impl CatalogStore {
         cache
     }
 
-    /// Returns the highest format to which catalogs may be upgraded now. Call this regularly, because
-    /// `catalog.upgrade-delay` counts from the first call that finds all members able to read the format.
+    /// Returns the highest storage format to which catalogs may be upgraded now. A format is allowed once all processes of the cluster have
+    /// been able to read it for `catalog.upgrade-delay`. Call this regularly, because that delay is measured between calls.
     pub fn allowed_format(&self) -> u32 {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 
-    /// Records that this installation is not new, because an earlier process has left a write-ahead log. The bucket may
-    /// still be empty.
+    /// Records that an earlier process has left a write-ahead log, so this installation is not new even if the bucket is empty. Only a new
+    /// installation may use the newest catalog format without a delay.
     pub fn record_existing_log(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
@@ -139,20 +141,21 @@ impl CatalogStore {
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 
-    /// Generates an id for a block that will be added to this state. The id is above the floor even if the clock is wrong.
+    /// Generates an id for a block that will be added to `state`. Even if the clock is wrong, the id is above the catalog's floor (the id
+    /// at or below which no block can be added).
     pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
         self.next_block_id_after(state, &[])
     }
 
-    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `sources`. Its id is later than theirs, so that a repair
-    /// prefers it.
+    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces the blocks `sources`. The new id is later than their ids, so
+    /// a catalog repair prefers the new block to them.
     pub fn next_block_id_after(&self, state: &CatalogState, sources: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
         let after = sources.iter().copied().fold(state.floor, Ulid::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Generates the id of a commit, a repair or a mark.
+    /// Generates a unique id for a commit, a catalog repair or an `OpenMark`.
     pub(crate) fn new_id(&self) -> Ulid {
         Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.inner.clock.random())
     }

@@ -1,5 +1,6 @@
-//! The sweeper deletes files that are no longer needed: removed blocks, unlisted blocks that are garbage, and old commits
-//! (docs/design/catalog.md#deleting-files). Every block is deleted through `destroy`, which logs it.
+//! The sweeper, which is the garbage collector of the bucket (docs/design/catalog.md#deleting-files). It deletes blocks that commits have
+//! removed, unneeded blocks that the catalog does not list, and old commits. Every block is deleted through `destroy`, which writes a log
+//! message for it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,23 +21,25 @@ const CHECKPOINTS_KEPT: usize = 2;
 /// Maximum number of blocks whose files are deleted together. Their keys usually fit into one request.
 const BLOCKS_PER_BATCH: usize = 100;
 
-/// The result of one sweep.
+/// The result of one garbage collection of a tenant's blocks and catalog objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SweepReport {
-    /// Unlisted blocks that were destroyed.
+    /// Number of deleted blocks that the catalog did not list.
     pub orphans: usize,
-    /// Blocks that were destroyed because a commit removed them long enough ago.
+    /// Number of blocks whose files were deleted, because a commit removed them from the catalog long enough ago.
     pub removed: usize,
     /// Commits and checkpoints that were deleted because no reader needs them.
     pub commits: usize,
-    /// Number of blocks that are neither live nor safe to delete, and that an operator must inspect.
+    /// Number of blocks that queries do not read, but that are not safe to delete either. An operator must inspect them.
     pub kept: usize,
-    /// Unlisted blocks whose rows can become live once a delete has rewritten them, each with the id of that delete.
+    /// Blocks that are missing from the catalog and still contain rows of a delete request, each with the id of that request. Their other
+    /// rows can be added to the catalog once the block is rewritten.
     pub to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
 }
 
 impl CatalogStore {
-    /// Sweeps one tenant. It is safe to run at any time, and in several processes at once.
+    /// Deletes the block files and the old catalog objects that a tenant no longer needs. It is safe to run at any time, and in several
+    /// processes at once.
     #[boxed]
     pub async fn sweep(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
         let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
@@ -47,8 +50,8 @@ impl CatalogStore {
         Ok(report)
     }
 
-    /// Removes expired blocks and destroys their files immediately, to free a nearly full disk. No query reads them. Returns the number of
-    /// removed blocks.
+    /// Removes expired blocks from the catalog and deletes their files immediately, to free a nearly full disk. Queries do not read expired
+    /// blocks, so the usual delay is not needed. Returns the number of removed blocks.
     #[boxed]
     pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
@@ -57,8 +60,8 @@ impl CatalogStore {
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
                 Ok(outcome) => break Arc::clone(outcome.state()),
-                // The disk has no room even for a commit, so delete the files of one block first. If the process stops
-                // before the commit, that block stays live without files until the next round.
+                // The disk has no room even for a commit, so delete the files of one block first. If the process stops before the commit,
+                // the catalog lists that block without files until the next cleanup.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
                     Some(block) => {
                         self.destroy(tenant, &inventory, &[(*block, reason_name(RemovalReason::Expired))]).await?
@@ -83,9 +86,10 @@ impl CatalogStore {
         Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
     }
 
-    /// Deletes the files of merged and expired blocks without waiting for `catalog.delete-delay`, to free space. A
-    /// query that still needs one of the blocks is planned again. This is safe only on a single server, where no other
-    /// process can be suspended with an old state.
+    /// Deletes the files of merged and expired blocks without waiting for `catalog.delete-delay`, to free space. A query that still needs
+    /// one of the blocks is planned again.
+    ///
+    /// This is safe only on a single server. In a cluster, a suspended process could wake up and still use an old catalog state.
     #[boxed]
     pub async fn destroy_removed(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         let (state, audit) = self.audit_newest(tenant).await?;
@@ -101,9 +105,10 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Replaces the source blocks of a merge or rewrite with its results, in one commit. If another commit has already
-    /// replaced a source, the results are deleted immediately, because they may contain rows that the other commit has
-    /// deleted.
+    /// Replaces the input blocks of a merge or rewrite (`sources`) with its output blocks (`results`), in one commit.
+    ///
+    /// If another commit has already replaced one of the inputs, the outputs are deleted immediately. They may contain rows that the other
+    /// commit has deleted.
     #[boxed]
     pub async fn replace(
         &self,
@@ -115,8 +120,8 @@ impl CatalogStore {
         let commit =
             Commit { add: results.clone(), remove: sources.to_vec(), reason: Some(reason), ..Commit::default() };
         let outcome = self.commit(tenant, commit).await?;
-        // Delete the results only if the catalog still lists all sources. Otherwise the catalog may have lost this very
-        // commit, and the results may be the only copy.
+        // The commit was rejected. Delete the output blocks only if the catalog still knows all input blocks. Otherwise this commit may
+        // have succeeded earlier and been lost, and the outputs may be the only copy of the rows.
         if let CommitOutcome::Invalid { state, .. } = &outcome
             && sources.iter().all(|block| state.lists_block(*block))
             && !results.iter().any(|meta| state.lists_block(meta.ulid))
@@ -143,7 +148,8 @@ impl CatalogStore {
         for (block, reason) in audit.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
             warn!(%tenant, %block, %reason, "a block that queries do not use cannot be deleted safely, and is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
-        // The rows of garbage blocks may be only in adoptable blocks, which must become live first.
+        // Delete no garbage while the audit still has changes to make to the catalog. A block can count as garbage because its rows are
+        // also in a block that has yet to be added.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
             !audit.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
@@ -158,7 +164,8 @@ impl CatalogStore {
             to_rewrite: audit.to_rewrite,
             ..SweepReport::default()
         };
-        // Commit the floor before destroying orphans, so that a late commit cannot make one of them live.
+        // First raise the catalog's floor (the id at or below which no block can be added) to the newest uncommitted block that will be
+        // deleted. A delayed commit then cannot add a block whose files are deleted.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
         if let CommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
@@ -178,8 +185,8 @@ impl CatalogStore {
         audit: &Audit,
     ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
         let unlisted = audit.inventory.blocks().filter(|block| !state.lists_block(*block));
-        // These blocks have a removal time in the future, because the remover's clock was ahead. Measure how long they
-        // have been observed instead.
+        // Some removed blocks have a removal time in the future, because the clock of the process that removed them was ahead. For those,
+        // wait a grace period from when they were first observed instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
@@ -225,7 +232,7 @@ impl CatalogStore {
                 failed => failed,
             };
             if let Err(error) = deleted {
-                // Log the ids now, because the next sweep will not find the blocks whose files are all deleted.
+                // Log the block ids now, because the next cleanup will not find the blocks whose files are all deleted already.
                 let blocks: Vec<String> = batch.iter().map(|(block, reason)| format!("{block} ({reason})")).collect();
                 warn!(%tenant, blocks = blocks.join(", "), "cannot delete all files of these blocks; some files may already be deleted");
                 return Err(error.into());

@@ -14,25 +14,26 @@ use parking_lot::Mutex;
 use crate::CatalogConfig;
 use crate::commit::{FORMAT, FORMAT_MAX};
 
-/// Callbacks that connect the decision about formats to the members of the cluster.
+/// Callbacks through which the catalog learns which storage formats the processes of the cluster can read, and reports the formats in use.
 pub(crate) struct ClusterFormats {
-    /// Returns the highest format that all members can read, or `None` while some members may be unknown.
+    /// Returns the highest catalog format that all processes of the cluster can read, or `None` while some of them may be unknown.
     pub(crate) common_format: Box<dyn Fn() -> Option<u32> + Send + Sync>,
     /// Reports that a catalog with this format exists.
     pub(crate) announce: Box<dyn Fn(u32) + Send + Sync>,
 }
 
-/// Tracks which catalog formats are stored and which formats the cluster can read. No upgrade is allowed until the
-/// members can be checked.
+/// Tracks which catalog formats are stored in the bucket, and which formats the processes of the cluster can read. No upgrade is allowed
+/// until the callbacks that check those processes are set.
 #[derive(Default)]
 pub(crate) struct FormatUpgrade {
     members: OnceLock<ClusterFormats>,
-    /// The format that all members could read at the last check, and the monotonic time since which every check has had
-    /// that result.
+    /// The highest catalog format that all processes of the cluster could read at the last check. It is paired with the monotonic time at
+    /// which the checks began to give this result.
     agreed: Mutex<Option<(u32, Duration)>>,
-    /// The highest format of any catalog that was read or written. It is allowed without a delay, because a rollback is already impossible.
+    /// The highest format of any catalog that was read or written. Other catalogs may be upgraded to it without a delay, because a rollback
+    /// to an earlier release is already impossible.
     stored: AtomicU32,
-    /// Whether the installation is new, so that there is nothing to roll back to. `None` until that is known.
+    /// Whether the installation is new, so that no earlier release has written data that a rollback would need. `None` until that is known.
     is_new: Mutex<Option<bool>>,
 }
 
@@ -51,8 +52,8 @@ impl FormatUpgrade {
     /// Records that a catalog with this format was read or written.
     pub(crate) fn record_stored_format(&self, format: u32) {
         if format > self.stored.load(Ordering::Acquire) {
-            // Announce the format before recording it. Otherwise a query on another thread could use members that
-            // cannot read the format.
+            // Tell the cluster membership about the format before recording it here. Otherwise a query on another thread could be sent to
+            // processes that cannot read the format.
             self.members.get().inspect(|members| (members.announce)(format));
             self.stored.fetch_max(format, Ordering::Release);
         }
@@ -62,13 +63,14 @@ impl FormatUpgrade {
         self.is_new.lock().is_some()
     }
 
-    /// Records whether the installation looks new. Once any call has passed `false`, it stays that way.
+    /// Records whether the installation looks new, that is, without data from an earlier run. After one call with `false`, later calls with
+    /// `true` have no effect.
     pub(crate) fn record_new_installation(&self, is_new: bool) {
         *self.is_new.lock().get_or_insert(true) &= is_new;
     }
 
-    /// Checks the members, and returns the highest format to which a catalog may be upgraded. Call this regularly, or
-    /// `catalog.upgrade-delay` never elapses.
+    /// Checks which catalog formats the processes of the cluster can read, and returns the highest format to which a catalog may be
+    /// upgraded. Call this regularly, or `catalog.upgrade-delay` never elapses.
     pub(crate) fn check(&self, config: &CatalogConfig, now: Duration) -> u32 {
         let common = self.common_format(config);
         let mut agreed = self.agreed.lock();
@@ -81,18 +83,18 @@ impl FormatUpgrade {
         }
     }
 
-    /// Returns the format that is allowed without waiting for `catalog.upgrade-delay`. Writers use it if they check the
-    /// members too rarely to measure the delay.
+    /// Returns the highest catalog format that is allowed without waiting for `catalog.upgrade-delay`. It is for writers that check the
+    /// cluster too rarely to measure that delay.
     pub(crate) fn format_allowed_without_delay(&self, config: &CatalogConfig) -> u32 {
         let common = self.common_format(config);
         let needs_no_delay = *self.is_new.lock() == Some(true) || config.upgrade_delay.is_zero();
         if needs_no_delay { common } else { common.min(self.stored.load(Ordering::Acquire)).max(FORMAT) }
     }
 
-    /// Returns the highest format that all members can read and that `catalog.format-max` allows.
+    /// Returns the highest catalog format that all processes of the cluster can read, and that `catalog.format-max` allows.
     pub(crate) fn common_format(&self, config: &CatalogConfig) -> u32 {
         let Some(common) = self.members.get().and_then(|members| (members.common_format)()) else { return FORMAT };
-        // A member with an earlier release can have rows on its disk while the bucket is still empty, so the
+        // A process of the cluster runs an earlier release. It can have rows on its disk while the bucket is still empty, so the
         // installation does not count as new.
         if common < config.format_max.min(FORMAT_MAX) {
             self.record_new_installation(false);

@@ -1,5 +1,5 @@
-//! Drops the watermarks of ingesters that have left the cluster for good. An ingester that restarts drops its own old
-//! watermarks.
+//! Removes from the catalog the watermarks (the last flushed segment of each write-ahead log) of ingesters that have left the cluster for
+//! good. An ingester that restarts removes its old watermarks itself.
 
 use std::collections::BTreeSet;
 
@@ -8,18 +8,18 @@ use flamelake_model::TenantId;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
 impl CatalogStore {
-    /// Drops the watermark of each log whose ingester is not among `members`, once no segment and no block of that log
-    /// is left.
+    /// Removes the watermark (the last flushed segment) of each write-ahead log whose ingester is not among `members`. It does so only once
+    /// the bucket has no segment of that log, and no block with its rows.
     ///
-    /// Such a log may be on a disk that is attached again later. Its covered rows have all expired by then, so
-    /// replaying them counts nothing twice. `expired_ms` is the time, in Unix milliseconds, before which rows are past
-    /// the retention.
+    /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. That counts nothing twice,
+    /// because the rows that were flushed from it have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past the
+    /// retention.
     pub async fn drop_old_watermarks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         members: &BTreeSet<&str>,
-        expired_ms: i64,
+        retention_cutoff_ms: i64,
     ) -> Result<(), CatalogError> {
         let mut logs: BTreeSet<&str> = state.covered.keys().map(String::as_str).collect();
         logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !members.contains(ingester)));
@@ -29,12 +29,13 @@ impl CatalogStore {
         if logs.is_empty() {
             return Ok(());
         }
-        // Deleted rows must never be replayed, so keep the watermark of their log until they would have expired.
+        // Without its watermark (last flushed segment), a log would be replayed in full, including rows that a user has deleted. So keep
+        // the watermark until those rows would have expired anyway.
         let erasures = self.read_stored_deletes(tenant).await?;
         if erasures.is_emptied_incomplete {
             return Ok(());
         }
-        logs.retain(|log| erasures.emptied_at_ms.get(*log).is_none_or(|at_ms| *at_ms < expired_ms));
+        logs.retain(|log| erasures.emptied_at_ms.get(*log).is_none_or(|at_ms| *at_ms < retention_cutoff_ms));
         let mut drop_logs = Vec::new();
         for log in logs {
             if self.inner.bucket.list(&format!("{}{log}/", keys::LOGS)).await?.is_empty() {

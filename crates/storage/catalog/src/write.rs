@@ -1,4 +1,5 @@
-//! Writes commits. If a put fails or loses a race, the outcome is derived from the stored state, not from the response.
+//! Writes catalog commits. A put can fail or lose a race without the response saying what was stored. So the outcome of a commit is then
+//! found by reading the catalog again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,19 +23,20 @@ const ATTEMPTS_MAX: u32 = 64;
 /// Maximum number of consecutive puts with an unknown outcome before a commit fails.
 const UNCLEAR_MAX: u32 = 5;
 
-/// The outcome of a commit. Every variant has the newest state.
+/// The outcome of a catalog commit. Every variant contains the newest state of the catalog.
 #[derive(Clone, Debug)]
 pub enum CommitOutcome {
-    /// The commit is part of the chain.
+    /// The commit was stored, and is now part of the catalog.
     Committed(Arc<CatalogState>),
-    /// The change had already been made, by this writer or another. If the caller's block is not live in the state, it can be deleted.
+    /// The same change had already been committed, by this writer or another. If the returned state does not list the caller's block for
+    /// queries, that block is a duplicate and can be deleted.
     AlreadyDone(Arc<CatalogState>),
-    /// Another commit has already covered some, but not all, of the commit's log ranges. The caller must build the
-    /// block again from the remaining rows.
+    /// Another commit has already added blocks for some, but not all, of the write-ahead log segments in this commit. The caller must build
+    /// its block again from the remaining rows.
     Rebuild {
         /// The newest state of the catalog.
         state: Arc<CatalogState>,
-        /// The current watermarks of the commit's logs.
+        /// For each write-ahead log in the commit, the last segment that is already in blocks.
         watermarks: BTreeMap<String, u64>,
     },
     /// The commit conflicts with the catalog, and a retry will not help.
@@ -94,9 +96,10 @@ impl CatalogStore {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 
-    /// If the tenant's retention was set through the admin API, upgrades its catalog to a format that releases without
-    /// that API refuse to read. Those releases would otherwise delete blocks according to their default retention.
-    /// Every commit does this too, so only idle tenants need the call.
+    /// Protects a retention that was set through the admin API against earlier releases. Releases without that API would delete blocks
+    /// according to their default retention. So the tenant's catalog is upgraded to a format that they refuse to read.
+    ///
+    /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
     pub async fn protect_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
@@ -105,8 +108,9 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Returns the lowest format that keeps earlier releases from ignoring the tenant's retention. This does not wait
-    /// for `catalog.upgrade-delay`, because it must also protect against a rollback during that delay.
+    /// Returns the lowest catalog format that stops earlier releases from deleting blocks by the wrong retention. This matters if the
+    /// tenant's retention was set through the admin API, which they do not know. It does not wait for `catalog.upgrade-delay`, because a
+    /// rollback can happen during that delay.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
         let is_needed = self.inner.limits.get().is_some_and(|limits| limits.has_stored_retention(tenant));
         let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_WITH_ADMIN_RETENTION;
@@ -129,7 +133,7 @@ impl CatalogStore {
         let mut stored =
             StoredCommit { format: FORMAT, version: 0, id: self.new_id(), after: None, at_ms: self.now_ms(), commit };
         let mut unclear = 0;
-        // The id of this commit can appear in the chain only after the first put.
+        // Until the first put, this commit cannot be among the stored ones, so there is no need to look for its id.
         let mut has_put = false;
         for attempt in 0..ATTEMPTS_MAX {
             let mut commit_ids = CommitIds::new();
@@ -144,7 +148,8 @@ impl CatalogStore {
                 return Ok(outcome);
             }
             if let Some(error) = confirmed.store_error {
-                // The next load tries to store the repair again.
+                // The catalog was repaired only in memory, so it cannot take a commit. Drop the cached state, so that the next load tries
+                // to store the repair again.
                 self.cache_for(tenant).forget(tenant);
                 return Err(error);
             }
@@ -171,8 +176,8 @@ impl CatalogStore {
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
     }
 
-    /// Writes the commit as the next version. Returns the new state if the commit certainly succeeded, or `None` if the
-    /// chain must be read again.
+    /// Writes the commit as the next version of the catalog. Returns the new state if the commit certainly succeeded, or `None` if the
+    /// catalog must be read again to find out.
     async fn put_next(
         &self,
         tenant: &TenantId,
@@ -181,8 +186,8 @@ impl CatalogStore {
     ) -> Result<Option<Arc<CatalogState>>, CatalogError> {
         let key = keys::commit(tenant, stored.version);
         let put = self.inner.bucket.put_if_absent(&key, Bytes::from(stored.to_bytes())).await;
-        // After a long suspension, the put may have recreated a version that was already deleted. Only a fresh listing
-        // shows whether the commit is part of the chain.
+        // If this process was suspended for long, the put may have reused the version number of a commit that was already cleaned up. Only
+        // a fresh listing shows whether readers will see the new commit.
         let stale = self.is_stale(confirmed.at);
         if stale {
             self.cache_for(tenant).forget(tenant);
@@ -195,7 +200,8 @@ impl CatalogStore {
         let state = Arc::new(state);
         self.inner.upgrade.record_stored_format(state.format);
         self.cache_for(tenant).put(tenant, ConfirmedState { state: Arc::clone(&state), ..confirmed.clone() });
-        // After an upgrade, readers should not have to fetch the large checkpoint of format 1.
+        // Write a checkpoint right after a format upgrade. Otherwise readers would keep fetching the last checkpoint in format 1, which is
+        // much larger.
         if stored.commit.upgrades || self.is_checkpoint_due(&state) {
             self.write_checkpoint(tenant, &state).await;
         }
@@ -235,8 +241,8 @@ enum Coverage {
     Open,
 }
 
-/// Whether an earlier attempt has succeeded. Block ids are unique, so that is the case if all added blocks are listed, or if all blocks to
-/// remove are no longer live.
+/// Whether an earlier attempt of this commit has succeeded. Block ids are unique, so there are two signs of that. Either the catalog knows
+/// all blocks that the commit adds, or all blocks that it removes are already removed.
 fn is_done_by_blocks(state: &CatalogState, commit: &Commit) -> bool {
     if !commit.add.is_empty() {
         return commit.add.iter().all(|meta| state.lists_block(meta.ulid));

@@ -12,7 +12,8 @@ use ulid::Ulid;
 use crate::log::{Log, LogId, LogStore, OldLog};
 use crate::{JournalError, JournalMetrics};
 
-/// A log store that creates new epochs in the current store, and finds old epochs in any of the stores.
+/// A log store that creates new write-ahead logs in the currently configured store, and finds the logs of earlier runs in any of the
+/// stores.
 #[derive(Debug)]
 pub struct CombinedLogStore {
     current: Arc<dyn LogStore>,
@@ -21,7 +22,7 @@ pub struct CombinedLogStore {
 }
 
 impl CombinedLogStore {
-    /// Combines the current store with earlier ones. No two stores may use the same location.
+    /// Combines the log store that is configured now with those of earlier configurations. No two stores may use the same folder or bucket.
     pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
         let all = [Arc::clone(&current)].into_iter().chain(others).collect();
         Self { current, all }
@@ -70,8 +71,8 @@ impl LogStore for CombinedLogStore {
         self.current.create(log).await
     }
 
-    /// Opens an old epoch in the first store that has data for it. If the bucket is a local folder, both kinds of log
-    /// use the same subfolders, so the presence of the folder is not enough.
+    /// Opens the log of an earlier run in the first store that has data for it. The existence of its folder is not enough. If the bucket is
+    /// a local folder, a log on a disk and a log in the bucket use the same subfolders.
     async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         for place in &self.all {
             let old = place.open_old(log).await?;

@@ -27,8 +27,9 @@ flamelake_config::section! {
         "log.bytes-max" => pub bytes_max: ByteSize = ByteSize(8 << 30),
         /// Size at which the log on a disk begins a new file.
         "log.file-bytes" => pub file_bytes: ByteSize = ByteSize(64 << 20),
-        /// How long the end marker of a sealed log stays in the bucket. Set it to at least twice the longest time that a process may be
-        /// suspended or a clock may be wrong.
+        /// How long the end marker of a write-ahead log stays in the bucket. The marker stops a suspended ingester from appending to a log
+        /// that another process has taken over. Set it to at least twice the longest time that a process may be suspended or a clock may be
+        /// wrong.
         "log.tombstone-keep" => pub tombstone_keep: Duration = Duration::from_secs(30 * 24 * 3600),
     }
 }

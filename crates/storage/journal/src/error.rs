@@ -16,7 +16,7 @@ pub enum JournalError {
         /// The configuration key of the limit that was reached.
         limit: &'static str,
     },
-    /// A single push is too large for a segment.
+    /// A single push is too large for a segment, the unit in which the log is written.
     #[error("a push of {bytes} bytes exceeds the write-ahead log's limit of {bytes_max} bytes: send smaller pushes")]
     TooLarge {
         /// Size of the push.
@@ -43,12 +43,12 @@ pub enum JournalError {
         /// The value of `log.bytes-max`.
         bytes_max: u64,
     },
-    /// A write could not be made durable, so the epoch accepts no more writes. The next push begins a new epoch.
+    /// A write could not be made durable, so the current log (the epoch) accepts no more writes. The next push begins a new log.
     #[error("writing to the write-ahead log {log} failed, so it accepts no more writes: {reason}")]
     EpochEnded {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
-        /// Why the epoch ended.
+        /// Why the log stopped accepting writes.
         reason: String,
     },
     /// Another process took over the log, or this process was suspended for too long.
@@ -59,7 +59,7 @@ pub enum JournalError {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
     },
-    /// The journal is being stopped.
+    /// The write-ahead log is being closed, and accepts no more pushes.
     #[error("the write-ahead log is closed: try again")]
     Closed,
     /// A segment is durable, but applying its entries to the ingester's memory failed.
@@ -94,8 +94,10 @@ pub enum JournalError {
         /// A description of the damage.
         reason: String,
     },
-    /// Segments are missing in the middle of a log. This is damage unless blocks cover them. A covered gap is harmless: it appears, for
-    /// example, when a put completes long after its timeout and recreates a segment that was already deleted.
+    /// Segments are missing in the middle of a write-ahead log. This is damage, unless their rows are already in blocks.
+    ///
+    /// A harmless gap appears, for example, when a put completes long after its timeout. It then recreates an old segment, whose successors
+    /// were already flushed and deleted.
     #[error("segments {from} to {to} of the write-ahead log {log} are missing")]
     Missing {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -105,7 +107,8 @@ pub enum JournalError {
         /// The last missing segment.
         to: u64,
     },
-    /// A listed segment was deleted before it could be read. The catalog's watermarks show whether blocks have covered it meanwhile.
+    /// A listed segment was deleted before it could be read. Its rows may have been flushed meanwhile. To find out, check in the catalog
+    /// how much of the log is in blocks.
     #[error("segment {seq} of the write-ahead log {log} was deleted while the log was being read: try again")]
     Vanished {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -113,7 +116,8 @@ pub enum JournalError {
         /// Number of the segment.
         seq: u64,
     },
-    /// The object store keeps reporting that a segment exists when it is created, and that it does not exist when it is read.
+    /// The object store contradicts itself. Creating a segment keeps failing because the object exists, while reading it keeps failing
+    /// because it does not exist.
     #[error(
         "the object store refuses to create {key} because it exists, but reports it as missing when it is read: remove the incomplete object from the store (docs/runbooks/storage.md#flamelakebucketdown)"
     )]

@@ -1,7 +1,8 @@
-//! The log on a disk: append-only files of segments, with one fdatasync per segment (docs/design/log.md#the-log-on-a-disk;
+//! The write-ahead log on a disk: append-only files of segments, with one fdatasync per segment (docs/design/log.md#the-log-on-a-disk;
 //! docs/design/log.md#format-version-1).
 //!
-//! The folder is locked, so there is only one writer. An epoch that is not open in this process therefore has no owner.
+//! The folder is locked, so only one process writes to it. Each run of that process writes its own log, called an epoch. An epoch that this
+//! process has not opened is therefore no longer being written.
 
 mod folder;
 mod writer;
@@ -55,7 +56,7 @@ impl FileLogStore {
         Self::open_with_faults(root, file_bytes, clock, metrics, FileFaults::default())
     }
 
-    /// Opens a folder read-only and without locking it, so that segments can be read while their owner is running. A
+    /// Opens a folder read-only and without locking it, so that segments can be read while the ingester that writes them is running. A
     /// segment that is just being written can appear damaged.
     pub fn open_to_read(root: &Path, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let shared =
@@ -157,7 +158,8 @@ impl LogStore for FileLogStore {
 /// Capacity of the writer thread's command queue.
 const COMMANDS_MAX: usize = 64;
 
-/// The owner's handle to an open epoch. A dedicated thread owns the files, and ends when the handle is dropped.
+/// The handle through which an ingester appends to its current log on a disk. A dedicated thread owns the files, and ends when the handle
+/// is dropped.
 struct FileLog {
     name: String,
     commands: SyncSender<Command>,

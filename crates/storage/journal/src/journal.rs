@@ -34,32 +34,36 @@ use uncovered::UncoveredBytes;
 const PERMIT_BYTES: usize = 1024;
 /// Maximum size of a single entry.
 const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
-/// Maximum number of durable segments that wait to be applied.
+/// Maximum number of written segments that wait to be loaded into the ingester's memory.
 const APPLY_QUEUE: usize = 4;
 
 /// A value that is passed to [`Apply::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
 pub type Attachment = Box<dyn std::any::Any + Send + Sync>;
 
-/// Receives the entries that have become durable. The ingester implements it to fill its head.
+/// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
+/// memory).
 pub trait Apply: Send + Sync + 'static {
-    /// Called when the epoch `<ingester>/<epoch>` begins. Later calls of `apply` belong to it, and `seq` restarts. The first call happens
-    /// before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
+    /// Called when a new log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment numbers start
+    /// again.
+    ///
+    /// The first call happens before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
     fn epoch_began(&self, _log_name: &str) {}
 
-    /// Called in order of `seq`, after the segment is durable and before its pushes are acknowledged. Runs on a blocking thread.
+    /// Receives the entries of the segment number `seq`. Called in the order of the segments, after each is durable and before its pushes
+    /// are acknowledged. Runs on a blocking thread.
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>);
 }
 
-/// A push that is waiting until its segment is durable and applied.
+/// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
     attachment: Option<Attachment>,
     done: oneshot::Sender<Result<u64, JournalError>>,
-    /// The push's share of `log.queue-bytes`, held until it is applied.
+    /// The push's share of `log.queue-bytes`, held until the push is in the ingester's memory.
     bytes_permit: OwnedSemaphorePermit,
-    /// The push's slot in `log.queue-entries`, held until it is applied.
+    /// The push's slot in `log.queue-entries`, held until the push is in the ingester's memory.
     slot_permit: OwnedSemaphorePermit,
 }
 
@@ -80,13 +84,13 @@ impl std::fmt::Debug for Journal {
     }
 }
 
-/// State that the stages and the handle share.
+/// The state that the [`Journal`] shares with its three background tasks (collect, write and apply).
 struct Shared {
     store: Arc<dyn LogStore>,
     ingester: String,
     config: JournalConfig,
     open: Mutex<OpenEpoch>,
-    /// Epochs that ended in this process, each with the number of its last durable segment.
+    /// The earlier logs of this process that accept no more writes, each with the number of its last durable segment.
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
@@ -94,9 +98,8 @@ struct Shared {
     failed: watch::Sender<Option<JournalError>>,
 }
 
-/// A segment whose put was confirmed so late that another process may have sealed, recovered and deleted the log
-/// meanwhile. The put then does not prove that the rows are safe, so the segment's pushes have failed with
-/// [`JournalError::Sealed`].
+/// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
+/// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
 pub struct LateSegment {
     /// Number of the segment.
@@ -112,7 +115,7 @@ struct OpenEpoch {
 }
 
 impl Journal {
-    /// Begins a new epoch and writes its empty segment 1, so that the epoch appears in listings. Replay
+    /// Begins a new write-ahead log (an epoch) and writes an empty first segment, so that the log appears in listings. Replay the logs of
     /// [`older_epochs`](crate::older_epochs) first.
     #[boxed]
     pub async fn start(
@@ -149,7 +152,7 @@ impl Journal {
         let queue_bytes = Arc::new(Semaphore::new(permits.clamp(1, u32::MAX as usize >> 3)));
         let slots = Arc::new(Semaphore::new(entries));
         let (queue, waiting) = mpsc::channel(entries);
-        // The collector closes a group only when the writer is about to be free, so one slot is enough.
+        // One slot is enough, because the collecting task sends the next group of pushes only when the writing task is about to be free.
         let (to_write, groups) = mpsc::channel(1);
         let (to_apply, durable) = mpsc::channel(APPLY_QUEUE);
         let stages = Tasks::default();
@@ -159,14 +162,17 @@ impl Journal {
         Self { shared, queue, queue_bytes, slots, stop, stages }
     }
 
-    /// Returns the name of the open epoch, `<ingester>/<epoch>`. After an epoch has ended, its name is still returned
-    /// until the next push begins a new epoch.
+    /// Returns the name of the current log, `<ingester>/<epoch>`. If a failed write has ended that log, its name is still returned until
+    /// the next push begins a new one.
     pub fn log_name(&self) -> String {
         self.shared.open.lock().id.name()
     }
 
-    /// Makes an entry durable, applies it, and returns its `seq`. An accepted entry is written even if the caller is cancelled. After an
-    /// error, the entry is not acknowledged, but it may still reappear in a replay unless the code is `resource_exhausted`.
+    /// Makes an entry durable, loads it into the ingester's memory, and returns the number of its segment. An accepted entry is written
+    /// even if the caller is cancelled.
+    ///
+    /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
+    /// code `resource_exhausted` guarantees that it was not stored.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
         self.append_with(entry, None).await
     }
@@ -205,7 +211,8 @@ impl Journal {
             .try_acquire_owned()
             .map_err(|_| JournalError::QueueFull { limit: "log.queue-entries" })?;
         let (reply, done) = oneshot::channel();
-        // The channel has as much capacity as there are slots, so this fails only if it is closed.
+        // The channel has room for `log.queue-entries` pushes, and this push holds one of those permits. So sending fails only if the
+        // channel is closed.
         self.queue
             .try_send(PendingPush { entry, attachment, done: reply, bytes_permit, slot_permit })
             .map_err(|_| JournalError::Closed)?;
@@ -220,17 +227,17 @@ impl Journal {
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
         let seq = self.append(blank).await?;
         let now = self.log_name();
-        // If a new epoch began meanwhile, fail so that the caller tries again.
+        // If a new log was started meanwhile, `seq` may belong to either log. Fail, so that the caller tries again.
         if now == open.id.name() { Ok((now, seq)) } else { Err(JournalError::Closed) }
     }
 
-    /// Returns the number of the last durable segment in the open epoch.
+    /// Returns the number of the last durable segment in the current log.
     pub fn durable_seq(&self) -> u64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
-    /// Returns the size of this process's log data that has not been passed to [`delete_covered`](Self::delete_covered). Flush well before
-    /// it reaches `log.bytes-max`, at which pushes are refused.
+    /// Returns the size of this process's log data that is not known to be in blocks. Data counts until it is passed to
+    /// [`delete_covered`](Self::delete_covered). Flush well before the size reaches `log.bytes-max`, at which pushes are refused.
     pub fn uncovered_bytes(&self) -> u64 {
         self.shared.uncovered.lock().bytes()
     }
@@ -241,23 +248,26 @@ impl Journal {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }
 
-    /// Deletes segments of the open epoch up to and including `through`, but never the newest. Blocks must cover them for every tenant.
-    pub async fn delete_covered(&self, through: u64) -> Result<(), JournalError> {
-        self.delete_covered_of(&self.log_name(), through).await
+    /// Deletes the segments of the current log up to and including the number `last_seq`, but never the newest segment. Their rows must
+    /// already be in blocks, for every tenant.
+    pub async fn delete_covered(&self, last_seq: u64) -> Result<(), JournalError> {
+        self.delete_covered_of(&self.log_name(), last_seq).await
     }
 
-    /// Like [`delete_covered`](Self::delete_covered), for any epoch of this process, including ended ones.
+    /// Like [`delete_covered`](Self::delete_covered), but for any log that this process has written, including those that accept no more
+    /// writes.
     #[boxed]
-    pub async fn delete_covered_of(&self, log_name: &str, through: u64) -> Result<(), JournalError> {
-        self.shared.mark_covered(log_name, through);
+    pub async fn delete_covered_of(&self, log_name: &str, last_seq: u64) -> Result<(), JournalError> {
+        self.shared.mark_covered(log_name, last_seq);
         let open = self.shared.open.lock().clone();
         if open.id.name() == log_name && !self.is_ended(&open.id) {
-            return open.log.delete_through(through).await;
+            return open.log.delete_through(last_seq).await;
         }
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
-        // An ended epoch is deleted as a whole, once its last segment is covered.
-        let Some((id, last)) = ended.filter(|(_, last)| *last <= through) else { return Ok(()) };
-        // In a bucket, a suspended writer may still hold the sealed log, so cleanup is left to the next start.
+        // A log that accepts no more writes is deleted as a whole, once its last segment is in blocks.
+        let Some((id, last)) = ended.filter(|(_, last)| *last <= last_seq) else { return Ok(()) };
+        // Delete the ended log now only if it is on a disk. In a bucket, a suspended process may still try to write to it, so it is deleted
+        // at the next start.
         if self.shared.store.can_restart_epoch() {
             OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
             tracing::info!(
@@ -274,8 +284,10 @@ impl Journal {
         self.shared.ended.lock().iter().any(|(ended, _)| ended == id)
     }
 
-    /// Resolves when appending is impossible until a new journal is started: a peer sealed the log, or this process was suspended for too
-    /// long. For a log on a disk it never resolves, because a new epoch begins automatically.
+    /// Resolves when this journal can no longer append, and a new one must be started. That happens if another process has taken over the
+    /// log, or if this process was suspended for too long.
+    ///
+    /// For a log on a disk it never resolves, because a new log begins automatically after a failed write.
     pub async fn failed(&self) -> JournalError {
         let mut failed = self.shared.failed.subscribe();
         match failed.wait_for(Option::is_some).await {
@@ -296,7 +308,7 @@ impl Journal {
         self.stages.failed().await
     }
 
-    /// Refuses new entries, writes the queued ones, and ends the epoch with a tombstone, which marks the end of the log. Idempotent.
+    /// Refuses new entries, writes the queued ones, and then writes the marker that ends the log (the tombstone). Idempotent.
     pub async fn close(&self) {
         self.stop.cancel();
         self.stages.join().await;
@@ -304,9 +316,9 @@ impl Journal {
 }
 
 impl Shared {
-    fn mark_covered(&self, log_name: &str, through: u64) {
+    fn mark_covered(&self, log_name: &str, last_seq: u64) {
         let mut uncovered = self.uncovered.lock();
-        uncovered.cover(log_name, through);
+        uncovered.cover(log_name, last_seq);
         self.store.metrics().uncovered_bytes.set(i64::try_from(uncovered.bytes()).unwrap_or(i64::MAX));
     }
 

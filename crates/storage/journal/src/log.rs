@@ -1,5 +1,5 @@
-//! The traits of a log, independent of where it is stored. One owner appends to an open epoch. A process that takes over an old epoch seals
-//! it and reads it.
+//! The traits of a write-ahead log, independent of where it is stored. Each run of an ingester writes its own log, called an epoch, and
+//! only that ingester appends to it. A process that takes over an old epoch first seals it against further appends, and then reads it.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use ulid::Ulid;
 
 use crate::{JournalError, JournalMetrics, Segment};
 
-/// One epoch of one ingester.
+/// Identifies one write-ahead log: the ingester that writes it, and the run of that ingester (the epoch).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LogId {
     /// Name of the ingester: letters, digits, `-`, `_`, `.`.
     pub ingester: String,
-    /// The epoch's id, generated when it begins.
+    /// Distinguishes this log from the other logs of the same ingester. It is generated when the log begins.
     pub epoch: Ulid,
 }
 
@@ -56,20 +56,20 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     /// Returns the default of `log.flush-bytes` for this store.
     fn flush_bytes(&self) -> usize;
 
-    /// Whether the owner may begin a new epoch on its own after one has ended. This is false where other processes watch the log, because
-    /// the owner must then register again.
+    /// Whether an ingester may simply begin a new log after a failed write has ended its current one. This is false if other processes
+    /// watch the log, because the ingester must then register again with the cluster.
     fn can_restart_epoch(&self) -> bool;
 
     /// Lists the names of all ingesters that have a log.
     async fn ingesters(&self) -> Result<Vec<String>, JournalError>;
 
-    /// Lists the epochs of an ingester, oldest first.
+    /// Lists the ids (epochs) of an ingester's logs, oldest first.
     async fn epochs(&self, ingester: &str) -> Result<Vec<Ulid>, JournalError>;
 
-    /// Creates an epoch, to be written by its owner.
+    /// Creates a new, empty log for the calling ingester to append to.
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError>;
 
-    /// Opens an epoch that no longer has an owner.
+    /// Opens a log that its ingester no longer writes.
     async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
 }
 
@@ -78,10 +78,10 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
 pub enum PutError {
     /// The segment was definitely not written. The next segment can reuse its number.
     NotWritten(JournalError),
-    /// The epoch accepts no more writes. Whether this segment was written is unknown.
+    /// The log accepts no more writes. Whether this segment was written is unknown.
     Ended(JournalError),
-    /// The segment was written, but the epoch has ended. The response came so late that the segment may have been covered and deleted
-    /// meanwhile.
+    /// The segment was written, but the response came too late to be trusted, and the log accepts no more writes. The log may have been
+    /// flushed and deleted meanwhile.
     TooLate(JournalError),
 }
 
@@ -92,11 +92,11 @@ impl From<PutError> for JournalError {
     }
 }
 
-/// The writing side of an open epoch, which only its owner uses. Make only one call at a time.
+/// A write-ahead log that is open for appending. Only the ingester that created it uses it. Make only one call at a time.
 #[async_trait]
 pub trait Log: Send + Sync + 'static {
-    /// Makes segment `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown. Do not
-    /// cancel the call unless you abandon the epoch.
+    /// Makes the segment number `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown.
+    /// Do not cancel the call unless you will never write to this log again.
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError>;
 
     /// Deletes segments up to and including `seq`, in ascending order, as far as the file layout allows. Never deletes the newest.
@@ -105,26 +105,26 @@ pub trait Log: Send + Sync + 'static {
     /// Ensures that later segments share no file or object with earlier ones, so that all earlier ones can be deleted.
     async fn cut(&self) -> Result<(), JournalError>;
 
-    /// Ends the epoch cleanly with a tombstone at `seq`.
+    /// Ends the log cleanly, by writing an end marker (a tombstone) as the segment number `seq`.
     async fn close(&self, seq: u64) -> Result<(), JournalError>;
 }
 
 /// Segments in ascending order. Damage appears as an error at its position, and the stream continues after it.
 pub type SegmentStream = BoxStream<'static, Result<Segment, JournalError>>;
 
-/// An epoch that no longer has an owner. It can be sealed, replayed and deleted.
+/// A write-ahead log that its ingester no longer writes. It can be sealed against further appends, replayed and deleted.
 #[async_trait]
 pub trait OldLog: Send + Sync + 'static {
-    /// Prevents any further appends. Returns the number of the last segment, or 0 if the epoch has no segments left. Idempotent.
+    /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments left. Idempotent.
     async fn seal(&self) -> Result<u64, JournalError>;
 
-    /// Streams the segments with a number above `after`, skipping tombstones. Call [`seal`](Self::seal) first.
+    /// Streams the segments with a number above `after`, skipping end markers (tombstones). Call [`seal`](Self::seal) first.
     async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError>;
 
-    /// Returns the stored size of the epoch.
+    /// Returns the stored size of the log in bytes.
     async fn bytes(&self) -> Result<u64, JournalError>;
 
-    /// Deletes the segments, which must all be covered by blocks. Returns true if nothing of the epoch is left. In a bucket, the tombstone
-    /// stays for `log.tombstone-keep`.
+    /// Deletes the segments, whose rows must all be in blocks. Returns true if nothing of the log is left. In a bucket, the log's end
+    /// marker stays for `log.tombstone-keep`.
     async fn delete(&self) -> Result<bool, JournalError>;
 }

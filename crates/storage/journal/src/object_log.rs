@@ -1,5 +1,5 @@
-//! The log in a bucket: one object per segment, created with put-if-absent, numbered without gaps, and sealed by a tombstone
-//! (docs/design/log.md).
+//! The write-ahead log in a bucket (docs/design/log.md). Each segment is one object, created with put-if-absent and numbered without gaps.
+//! A log is sealed by putting an end marker (a tombstone) under the next number, which makes the writer's next put fail.
 
 mod window;
 
@@ -115,7 +115,7 @@ impl Moment {
     }
 }
 
-/// The first and last segment of an open log, and when its owner last confirmed that the log ends there.
+/// The range of segment numbers in the current log, and when this process last confirmed that no other process had appended to it.
 #[derive(Clone, Copy, Debug)]
 struct KnownChain {
     /// The last segment that is known to be durable.
@@ -149,8 +149,8 @@ impl Shared {
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
-    /// Lists the objects above `seq`, and at least one object before them if any exists, so that a gap can be detected.
-    /// If the segment `seq` exists, the listing starts there and skips the earlier pages.
+    /// Lists the log's objects with a number above `seq`. The result also has at least one earlier object if any exists, so that missing
+    /// segments can be detected. If the segment `seq` exists, the listing starts there and skips the earlier pages.
     async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         if seq > 0 {
             let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
@@ -161,8 +161,8 @@ impl Shared {
         self.list(log).await
     }
 
-    /// Deletes segments in ascending order, so that a gap after a remaining segment indicates damage. The exception is a gap that blocks
-    /// cover, which a request that fails halfway can leave.
+    /// Deletes segments in ascending order, so that the remaining ones have no gaps and a gap indicates damage. A bulk delete that fails
+    /// halfway can still leave a gap. That one is harmless, because its rows are in blocks.
     async fn delete(&self, log: &LogId, seqs: &[u64]) -> Result<(), JournalError> {
         for some in seqs.chunks(DELETE_AT_ONCE) {
             let keys: Vec<String> = some.iter().map(|seq| key_of(log, *seq)).collect();
@@ -200,8 +200,10 @@ impl ObjectLog {
         JournalError::Sealed { log: self.id.name() }
     }
 
-    /// After a long idle time, lists the log to confirm where the chain ends. A put must finish within half of `log.tombstone-keep`, so
-    /// refreshing after a quarter leaves another quarter for the put.
+    /// After a long idle time, lists the log to confirm that it still ends just before the segment `seq`.
+    ///
+    /// A put is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation. The log is listed once a
+    /// quarter of that setting has passed, which leaves another quarter for the put.
     async fn confirm_chain_end(&self, seq: u64) -> Result<(), PutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
@@ -224,12 +226,12 @@ impl ObjectLog {
             Ok(PutOutcome::AlreadyExists) => match self.shared.read(&self.id, seq).await? {
                 // An earlier attempt succeeded, but its response was lost.
                 Some(found) if found == *bytes => Ok(PutAttempt::Durable),
-                // The object is either a tombstone, or an earlier segment of this process whose put reported an error
-                // but took effect. Both end the epoch.
+                // The key holds other bytes. They are either another process's end marker, or an earlier segment of this process whose put
+                // reported an error but took effect. In both cases the log accepts no more writes.
                 Some(_) => Ok(PutAttempt::Sealed),
                 None => Ok(PutAttempt::Retry),
             },
-            // This error proves that nothing was written only on the first attempt. On a retry, an earlier attempt may
+            // On the first attempt, "out of space" proves that nothing was written. On a retry it does not, because an earlier attempt may
             // still take effect.
             Err(StorageError::OutOfSpace { .. }) if first => {
                 Ok(PutAttempt::NotWritten(JournalError::OutOfSpace { log: self.id.name() }))
@@ -271,8 +273,8 @@ impl Log for ObjectLog {
         let known_at = self.known.lock().at;
         let put_at = Moment::now(clock);
         self.put_until_resolved(seq, &bytes).await?;
-        // After a long suspension, the put may have recreated a segment that was already deleted, so it cannot be
-        // trusted (docs/design/log.md#suspended-processes).
+        // If this process was suspended for long, another process may have ended and deleted the log meanwhile. The put would then have
+        // recreated a segment that is never read, so it cannot be trusted (docs/design/log.md#suspended-processes).
         if known_at.elapsed(clock) >= *tombstone_keep / 2 {
             return Err(PutError::TooLate(self.sealed()));
         }
@@ -284,7 +286,7 @@ impl Log for ObjectLog {
 
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError> {
         let KnownChain { last, first, .. } = *self.known.lock();
-        // Keep the newest segment, so that a peer that seals the log can see where it ends.
+        // Keep the newest segment, so that another process that takes over the log can see where it ends.
         let gone: Vec<u64> = (first..=seq.min(last.saturating_sub(1))).collect();
         for some in gone.chunks(DELETE_AT_ONCE) {
             self.shared.delete(&self.id, some).await?;
@@ -302,15 +304,15 @@ impl Log for ObjectLog {
         let tombstone = Segment::tombstone(&self.id.ingester, self.id.epoch, seq);
         match self.put(seq, tombstone).await {
             Ok(()) => Ok(()),
-            // A log that another process has sealed is closed too.
+            // If another process has already written an end marker, the log is closed as intended.
             Err(PutError::Ended(JournalError::Sealed { .. }) | PutError::TooLate(_)) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 }
 
-/// The pause between attempts, and the number of attempts, for an object that can be neither created nor read. All
-/// attempts together take 30 seconds.
+/// These two constants apply when the store refuses to create an object because it exists, but cannot return it either. They are the pause
+/// between attempts and the number of attempts, which together take 30 seconds.
 const ABSENT_PAUSE: Duration = Duration::from_millis(50);
 const ABSENT_MAX: u32 = 600;
 
@@ -320,7 +322,8 @@ struct OldObjectLog {
 }
 
 impl OldObjectLog {
-    /// Puts a tombstone after `highest`, skipping numbers that segments have taken meanwhile. Returns the tombstone's number.
+    /// Puts the log's end marker (a tombstone) after the segment `highest`. If new segments have taken the next numbers meanwhile, it goes
+    /// after them. Returns the marker's number.
     async fn put_tombstone(&self, highest: u64) -> Result<u64, JournalError> {
         let mut at = highest + 1;
         let mut absent = 0;
@@ -332,7 +335,7 @@ impl OldObjectLog {
             }
             match self.shared.read(&self.id, at).await? {
                 Some(found) if Segment::is_tombstone(&found) => return Ok(at),
-                // The owner is still writing, and has taken this number for a segment.
+                // The log's ingester is still writing, and has used this number for a segment.
                 Some(_) => {
                     at += 1;
                     absent = 0;
@@ -344,11 +347,11 @@ impl OldObjectLog {
                 }
             }
         }
-        // Do not skip to a higher number. If the owner is still alive, it may yet create this segment.
+        // Do not skip to a higher number. If the log's ingester is still alive, it may yet create this segment.
         Err(JournalError::Contradiction { key: key_of(&self.id, at) })
     }
 
-    /// Returns the highest segment number of the log, and whether that object is a tombstone.
+    /// Returns the highest segment number of the log, and whether that object is the end marker (a tombstone).
     async fn end(&self) -> Result<(u64, bool), JournalError> {
         let Some((highest, _)) = self.shared.list(&self.id).await?.pop() else { return Ok((0, false)) };
         let sealed = self.shared.read(&self.id, highest).await?.is_some_and(|bytes| Segment::is_tombstone(&bytes));
@@ -360,8 +363,9 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// Whether the object `seq`, which is not the highest one, is a tombstone. Such a tombstone reused the number of a
-    /// deleted segment, so the gap after it is covered by blocks and is not damage.
+    /// Whether the object `seq` is an end marker (a tombstone), although later objects exist. Such a marker was written late, under the
+    /// number of a segment that was already flushed and deleted. The segments that are missing after it are in blocks too, so the gap is
+    /// not damage.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if Segment::is_tombstone(&bytes))
     }
@@ -379,7 +383,8 @@ impl OldObjectLog {
         FetchedSegment { seq, missing, stored, took: self.shared.clock.monotonic().saturating_sub(started) }
     }
 
-    /// Decodes a fetched segment into stream items: an error for a gap before it, then the segment unless it is a tombstone.
+    /// Decodes a fetched segment into items of the stream. If segments are missing before it, an error comes first. The segment itself
+    /// follows, unless it is only the log's end marker.
     fn unpack(&self, fetched: FetchedSegment) -> Vec<Result<Segment, JournalError>> {
         let FetchedSegment { seq, missing, stored, .. } = fetched;
         let mut found: Vec<_> = missing.map(Err).into_iter().collect();
@@ -453,13 +458,14 @@ impl OldLog for OldObjectLog {
         loop {
             let (highest, sealed) = self.end().await?;
             if highest == 0 {
-                // An epoch without segment 1 was never registered. It has no data to lose, and sealing must not create it.
+                // The log has no objects, so its ingester never got as far as registering it. It has no data to lose, and writing an end
+                // marker would only create it.
                 return Ok(0);
             }
             if sealed {
                 return Ok(highest - 1);
             }
-            // List again afterwards, because the tombstone seals the log only if it is the highest object.
+            // The log is listed again after this put, because the end marker stops the writer only if it has the highest number in the log.
             self.put_tombstone(highest).await?;
         }
     }
@@ -485,7 +491,8 @@ impl OldLog for OldObjectLog {
         let Some((highest, tombstone)) = listed.pop() else { return Ok(true) };
         let covered: Vec<u64> = listed.into_iter().map(|(seq, _)| seq).collect();
         self.shared.delete(&self.id, &covered).await?;
-        // The tombstone must outlast any pause of the former owner, which could otherwise wake up and append again.
+        // Keep the end marker for longer than the log's ingester can be suspended. Without the marker, that ingester could wake up and
+        // append again.
         if !self.shared.store_time.is_older(&tombstone, self.shared.tombstone_keep) {
             return Ok(false);
         }

@@ -1,4 +1,4 @@
-//! Replays epochs that no longer have an owner, oldest first.
+//! Replays the write-ahead logs of earlier ingester runs (epochs), oldest first.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use crate::log::{LogId, LogStore, OldLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// An earlier epoch of a write-ahead log, which can be replayed. Once it is sealed, no process can append to it.
+/// The write-ahead log of an earlier ingester run (an epoch), which can be replayed. After [`seal`](Self::seal), no process can append to
+/// it.
 pub struct OldEpoch {
     id: LogId,
     log: Box<dyn OldLog>,
@@ -23,7 +24,8 @@ impl std::fmt::Debug for OldEpoch {
     }
 }
 
-/// Opens all epochs of an ingester, oldest first. `except` is the name (`<ingester>/<epoch>`) of the open epoch, which is left out.
+/// Opens all write-ahead logs of an ingester, oldest first. `except` is the name (`<ingester>/<epoch>`) of the log that is being written
+/// now, which is left out.
 pub async fn older_epochs(
     store: &Arc<dyn LogStore>,
     ingester: &str,
@@ -40,7 +42,7 @@ pub async fn older_epochs(
 }
 
 impl OldEpoch {
-    /// Opens one epoch by its id.
+    /// Opens the write-ahead log with this id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.open_old(&id).await?;
         Ok(Self { id, log, clock: Arc::clone(store.clock()), metrics: store.metrics().clone() })
@@ -51,20 +53,21 @@ impl OldEpoch {
         self.id.name()
     }
 
-    /// Returns the ingester and epoch.
+    /// Returns the id of the log.
     pub fn id(&self) -> &LogId {
         &self.id
     }
 
-    /// Prevents any further appends. Returns the number of the last segment, or 0 if the epoch has no segments. Idempotent.
+    /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments. Idempotent.
     pub async fn seal(&self) -> Result<u64, JournalError> {
         self.log.seal().await
     }
 
     /// Streams the segments with a number above `after`, in order. Call [`seal`](Self::seal) first.
     ///
-    /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless blocks
-    /// cover it. The stream continues after both. [`JournalError::Vanished`] means that a peer has covered the segment meanwhile.
+    /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
+    /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted
+    /// the segment meanwhile.
     pub async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after).await?;
         let clock = Arc::clone(&self.clock);
@@ -76,13 +79,13 @@ impl OldEpoch {
         Ok(segments.chain(measured.filter_map(|()| async { None })).boxed())
     }
 
-    /// Returns the stored size of the epoch.
+    /// Returns the stored size of the log in bytes.
     pub async fn bytes(&self) -> Result<u64, JournalError> {
         self.log.bytes().await
     }
 
-    /// Deletes the segments, which must all be covered by blocks. Returns true if nothing of the epoch is left, so that its watermarks can
-    /// be removed. In a bucket, the tombstone stays for `log.tombstone-keep`, so call this again periodically.
+    /// Deletes the segments, whose rows must all be in blocks. Returns true if nothing of the log is left, so that the catalogs can forget
+    /// it. In a bucket, the log's end marker stays for `log.tombstone-keep`, so call this again periodically.
     pub async fn delete(&self) -> Result<bool, JournalError> {
         self.log.delete().await
     }

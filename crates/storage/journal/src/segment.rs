@@ -1,7 +1,9 @@
-//! The segment: a group of pushes that are made durable together (docs/design/log.md#format-version-1).
+//! A segment of the write-ahead log: a group of pushes that are made durable together (docs/design/log.md#format-version-1).
 //!
-//! The body is encoded when a group is closed. The number and epoch are added only when it is written, because the next group reuses the
-//! number of a failed write. Decoding never panics, and never allocates more than the input can account for.
+//! The body is encoded as soon as the group of pushes is complete. The segment number and the log's id (the epoch) are added only just
+//! before the write. They are not known earlier, because the number of a failed write is reused.
+//!
+//! Decoding never panics, and the size of the input limits how much memory it allocates.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
@@ -23,15 +25,15 @@ const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
 /// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// A packer frees its buffers after encoding a body that is larger than this size.
+/// The segment encoder normally reuses its buffers. After encoding a body larger than this size, it frees them instead.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
-/// The frames of one push for one tenant.
+/// The encoded profiles of one push for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEntry {
-    /// The tenant that pushed the frames.
+    /// The tenant that pushed the profiles.
     pub tenant: TenantId,
-    /// Encoded profile frames. The log does not interpret them.
+    /// The profiles, each encoded as a *frame* (the form in which a distributor sends it to an ingester). The log does not interpret them.
     pub frames: Vec<Bytes>,
 }
 
@@ -45,13 +47,13 @@ impl JournalEntry {
 /// A decoded segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// The epoch in which the segment was written.
+    /// The id of the log to which the segment was written. Each run of an ingester has a new one.
     pub epoch: Ulid,
-    /// The segment's number within the epoch.
+    /// The segment's number within its log.
     pub seq: u64,
     /// Name of the ingester.
     pub ingester: String,
-    /// Whether this is a tombstone, which seals its log and has no entries.
+    /// Whether this segment is the end marker of its log. It then has no entries, and no segment can follow it.
     pub tombstone: bool,
     /// The entries, in order of arrival.
     pub entries: Vec<JournalEntry>,
@@ -154,12 +156,12 @@ impl Segment {
         Ok(Self { epoch, seq, ingester, tombstone, entries })
     }
 
-    /// Encodes a tombstone.
+    /// Encodes a tombstone, which is an empty segment that marks the end of a log.
     pub fn tombstone(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
-    /// Whether `bytes` start with a valid tombstone.
+    /// Whether `bytes` start with a valid tombstone (the empty segment that marks the end of a log).
     pub fn is_tombstone(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }
@@ -193,7 +195,8 @@ fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, SegmentError> {
     }
 }
 
-/// An encoded body with space for the header in front. Only the epoch and segment number are still missing.
+/// The encoded body of a segment, with space for the header in front. Only the log's id (the epoch) and the segment number are still
+/// missing.
 #[derive(Debug)]
 pub(crate) struct PackedBody {
     bytes: BytesMut,
@@ -201,7 +204,7 @@ pub(crate) struct PackedBody {
     codec: u8,
 }
 
-/// Encodes and compresses bodies in reusable buffers. Fresh buffers would have to be zeroed and paged in for each segment.
+/// Encodes and compresses the bodies of segments in reusable buffers. Fresh buffers would have to be zeroed and paged in for each segment.
 #[derive(Debug, Default)]
 pub(crate) struct Packer {
     raw: Vec<u8>,
@@ -233,7 +236,7 @@ impl Packer {
 }
 
 impl PackedBody {
-    /// Packs a single body; see [`Packer::pack`].
+    /// Encodes and compresses the body of one segment, without reusing buffers; see [`Packer::pack`].
     pub(crate) fn pack(ingester: &str, entries: &[JournalEntry]) -> Self {
         Packer::default().pack(ingester, entries)
     }
@@ -288,7 +291,7 @@ fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     }
 }
 
-/// A cursor over a decompressed body. Parsed frames are slices of it.
+/// A cursor over the decompressed body of a segment. The encoded profiles that it returns are slices of the body, not copies.
 struct Body {
     bytes: Bytes,
 }

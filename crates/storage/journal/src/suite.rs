@@ -25,7 +25,7 @@ pub async fn run<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
     names_are_checked(&open).await;
 }
 
-/// A fake head that records what is applied to it.
+/// A test replacement for the ingester's memory in tests. It records the durable entries that the log delivers to it.
 #[derive(Debug, Default)]
 pub struct Head {
     applied: Mutex<Vec<(u64, JournalEntry)>>,
@@ -33,12 +33,12 @@ pub struct Head {
 }
 
 impl Head {
-    /// Returns all applied entries, in order.
+    /// Returns all entries that the log has delivered, in order, each with the number of its segment.
     pub fn applied(&self) -> Vec<(u64, JournalEntry)> {
         self.applied.lock().clone()
     }
 
-    /// Returns the names of the epochs that have begun.
+    /// Returns the names (`<ingester>/<epoch>`) of the logs that have begun.
     pub fn epochs(&self) -> Vec<String> {
         self.epochs.lock().clone()
     }
@@ -54,7 +54,7 @@ impl Apply for Head {
     }
 }
 
-/// Builds an entry with one frame that holds `text`.
+/// Builds a log entry that holds `text` in place of an encoded profile.
 pub fn entry(tenant: &str, text: &str) -> JournalEntry {
     let tenant = TenantId::parse(tenant).expect("a valid tenant");
     JournalEntry { tenant, frames: vec![Bytes::copy_from_slice(text.as_bytes())] }
@@ -72,7 +72,7 @@ pub fn noise(seed: u64, length: usize) -> String {
     (0..length).map(|_| next()).collect()
 }
 
-/// Starts a journal for the ingester `one`, and returns it with its head.
+/// Starts a write-ahead log for an ingester named `one`. Returns it with the recorder that receives its durable entries.
 pub async fn start(store: &Arc<dyn LogStore>) -> (Journal, Arc<Head>) {
     let head = Arc::new(Head::default());
     let config = JournalConfig { flush_interval: std::time::Duration::from_micros(1), ..JournalConfig::default() };
@@ -80,7 +80,7 @@ pub async fn start(store: &Arc<dyn LogStore>) -> (Journal, Arc<Head>) {
     (journal, head)
 }
 
-/// Seals an epoch and reads all segments above `after`.
+/// Ends a log with an end marker, and reads all its segments with a number above `after`.
 pub async fn replay(epoch: &OldEpoch, after: u64) -> Vec<Result<Segment, JournalError>> {
     epoch.seal().await.unwrap();
     epoch.segments(after).await.unwrap().collect().await
@@ -191,7 +191,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(replay(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {
-        // The second handle simulates an owner that has not noticed the seal.
+        // The second handle simulates an ingester that has not noticed that another process has ended its log.
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(PutError::Ended(JournalError::Sealed { .. }))));
     }

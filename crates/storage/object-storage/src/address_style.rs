@@ -29,10 +29,10 @@ pub(crate) enum AddressStyle {
     Host,
 }
 
-/// The detected style, shared by all clients of one store.
+/// The result of detecting whether the bucket name goes in the path or in the host name. All clients of one store share it.
 pub(crate) type DetectedStyle = Arc<OnceCell<AddressStyle>>;
 
-/// An S3 client that detects the address style on first use.
+/// An S3 client that detects on first use whether the bucket name goes in the path or in the host name.
 #[derive(Clone, Debug)]
 pub(crate) struct AutoStyleStore {
     in_path: AmazonS3,
@@ -40,13 +40,13 @@ pub(crate) struct AutoStyleStore {
     found: DetectedStyle,
 }
 
-/// Whether an address style reaches the bucket.
+/// The result of a test request with the bucket name in the path, or in the host name.
 #[derive(Debug)]
 enum ProbeResult {
     Yes,
     /// Access was denied, so the probe is inconclusive with these credentials.
     Denied,
-    /// The store forbids this style.
+    /// The store explicitly forbids this way of naming the bucket in the URL.
     Forbidden,
     No(Error),
     /// The store did not respond, or responded with another error.
@@ -72,8 +72,8 @@ impl AutoStyleStore {
             in_path => match (in_path, probe(&self.in_host).await) {
                 (_, Yes) | (No(_), Denied) | (Forbidden, Denied | Forbidden) => AddressStyle::Host,
                 (Yes | Denied, _) => AddressStyle::Path,
-                // Prefer the error of the path style, because most endpoints have no host names for buckets. Wrap it,
-                // so that status 404 is not mistaken for a missing object.
+                // Both ways of naming the bucket failed. Report the error of the request with the bucket in the path, because most
+                // endpoints have no host names for buckets. Wrap it, so that status 404 is not mistaken for a missing object.
                 (No(error) | Failed(error), _) | (Forbidden, No(error) | Failed(error)) => {
                     return Err(Error::Generic { store: "S3", source: Box::new(error) });
                 }

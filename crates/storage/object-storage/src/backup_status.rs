@@ -12,7 +12,8 @@ use crate::{Bucket, StorageError};
 
 /// The key of the object with the backup status, at the root of the bucket.
 pub const KEY: &str = "last-backup.json";
-/// The name of the entry for all tenants without an entry of their own, and for data that belongs to no tenant.
+/// Used in place of a tenant name in the backup status. It stands for all tenants that are not listed by name, and for data that belongs to
+/// no tenant.
 pub const ALL_TENANTS: &str = "*";
 /// Maximum number of attempts to record a run while other backup jobs overwrite the same object.
 const ATTEMPTS_MAX: u32 = 5;
@@ -20,8 +21,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// The oldest success and the newest failure among all entries. Release 0.3.0 reads and writes only these two
-    /// fields.
+    /// The oldest success and the newest failure among all destinations and tenants. Release 0.3.0 reads and writes only these two times.
     #[serde(flatten)]
     pub worst: BackupTimes,
     /// The results by backup destination, and then by tenant.

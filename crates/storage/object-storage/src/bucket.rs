@@ -35,10 +35,10 @@ use crate::retry::{RetryPolicy, is_transient, with_timeout};
 
 /// Maximum number of objects in one listing. More is an error, which keeps memory bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
-/// Number of concurrent requests that one `get_ranges` call can always use.
+/// Number of concurrent requests that each `get_ranges` call may always send, regardless of other calls.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;
-/// Number of additional concurrent requests that all `get_ranges` calls share, which limits the number of connections.
-/// One call uses up to half of them, and never waits for them.
+/// Number of additional concurrent requests that all `get_ranges` calls share, which limits the total number of connections. One call takes
+/// at most half of them. If none are free, it goes ahead with its own requests instead of waiting.
 const SPARE_REQUESTS: usize = 96;
 /// Maximum number of parts of one upload in flight.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
@@ -109,10 +109,10 @@ struct Inner {
     prefix: String,
     /// Whether the store keeps deleted objects for some time.
     has_soft_delete: bool,
-    /// Whether the startup probe has found that folders remain after their last object is deleted. `None` for a kind of
-    /// store that never keeps empty folders.
+    /// Whether the store keeps a folder after its last object is deleted, as detected at startup. `None` for a kind of store that never
+    /// does.
     has_folders: Option<Arc<AtomicBool>>,
-    /// Whether the store is a local folder, where ranges are read directly instead of being merged.
+    /// Whether the store is a local folder. Byte ranges are then read one by one, instead of being merged into fewer requests.
     local: bool,
     retry: RetryPolicy,
     clock: SharedClock,
@@ -179,7 +179,8 @@ impl Bucket {
         Self { inner: Arc::new(Inner { pages, ..self.clone_inner() }) }
     }
 
-    /// Uses `arbiter` instead of the store's conditional creates to decide which put-if-absent succeeds.
+    /// Makes an external service (`arbiter`) decide which of several concurrent put-if-absent calls succeeds. Use it for stores that lack
+    /// conditional creates.
     pub fn with_arbiter(self, arbiter: Arc<dyn Arbiter>) -> Self {
         Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
@@ -231,7 +232,7 @@ impl Bucket {
         Self { inner: Arc::new(Inner { has_folders: Some(Arc::default()), ..self.clone_inner() }) }
     }
 
-    /// Keeps a reserve of free space on this disk.
+    /// Monitors the free space of `disk`, so that new data is refused before the disk is completely full.
     pub(crate) fn with_disk(self, disk: Disk) -> Self {
         Self { inner: Arc::new(Inner { disk: Some(Arc::new(disk)), ..self.clone_inner() }) }
     }
@@ -241,8 +242,8 @@ impl Bucket {
         self.inner.disk.as_ref().map_or(FreeSpace::Enough, |disk| disk.free_space(&self.inner.clock))
     }
 
-    /// Fails if the disk is full except for its reserve, which is kept for flushes, deletes and commits. Call this
-    /// before accepting new data.
+    /// Fails if the disk has only its reserve left (`storage.filesystem.reserve-bytes`). That space is kept for flushes, deletes and
+    /// commits. Call this before accepting new data.
     pub fn check_free_space(&self) -> Result<(), StorageError> {
         if self.free_space() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
@@ -514,7 +515,7 @@ impl Bucket {
         self.inner.metrics.bytes.with_label_values(&[direction]).inc_by(bytes as u64);
     }
 
-    /// Runs a read request, which is hedged if it is slow.
+    /// Runs a read request. If it is slow, the same request is sent a second time, and the first response is used.
     async fn read<T, F: Future<Output = Result<T, object_store::Error>>>(
         &self,
         operation: &'static str,
@@ -593,7 +594,8 @@ fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
     }
 }
 
-/// Creates the span of one operation for Flamelake's own traces (`flamelake_telemetry::SPAN`). All attempts share it.
+/// Creates the tracing span of one storage operation, for the traces that Flamelake exports about itself (`flamelake_telemetry::SPAN`). All
+/// attempts of the operation share the span.
 fn span_of(operation: &'static str, key: &str) -> Span {
     tracing::trace_span!(target: "flamelake::span", "bucket", otel.name = format!("bucket {operation}"), key)
 }
@@ -612,6 +614,6 @@ fn check_length(key: &str, range: &Range<u64>, bytes: &Bytes) -> Result<(), Stor
     if bytes.len() as u64 == range.end - range.start {
         return Ok(());
     }
-    let reason = format!("requested bytes {}..{}, but received {} bytes", range.start, range.end, bytes.len());
+    let reason = format!("the object store returned the wrong amount of data: requested bytes {}..{}, but received {} bytes", range.start, range.end, bytes.len());
     Err(StorageError::Other { operation: "get_ranges", key: key.to_owned(), source: reason.into() })
 }

@@ -42,7 +42,7 @@ flamelake_config::section! {
         "storage.filesystem.dir" => pub dir: String = "./data".to_owned(),
         /// Disk space that stays free for flushes, deletes and retention, but at most a twentieth of the disk. With less free space, pushes
         /// and uploads fail with `resource_exhausted`. With less than twice as much, merges pause and expired blocks are deleted without
-        /// `compactor.retention-grace`. 0 = none of this.
+        /// waiting for `compactor.retention-grace`. 0 = no reserve, and none of these effects.
         "storage.filesystem.reserve-bytes" => pub reserve_bytes: ByteSize = ByteSize(1 << 30),
     }
 }

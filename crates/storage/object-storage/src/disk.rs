@@ -6,19 +6,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_runtime::clock::SharedClock;
 
-/// The reserve is at most `1 / RESERVE_SHARE` of the disk, so that a small volume stays usable.
+/// The disk space that is kept free is at most the fraction `1 / RESERVE_SHARE` of the disk, so that a small volume stays usable.
 const RESERVE_SHARE: u64 = 20;
-/// Free space, beyond twice the reserve, above which the disk is assumed not to fill up before the next measurement.
+/// If the free space exceeds twice the reserve (the space that is kept free) by this amount, the measurement is reused for a short time.
+/// The disk is assumed not to fill up that fast.
 const PLENTY_BYTES: u64 = 4 << 30;
-/// How long a measurement with plenty of space is reused. This matters because every push checks the space.
+/// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
 
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FreeSpace {
-    /// Only the reserve is left, or less. New data is refused.
+    /// The free space is at or below the reserve (`storage.filesystem.reserve-bytes`). New data is refused.
     Reserve,
-    /// Less than twice the reserve is left. Expired data is destroyed without its grace period.
+    /// The free space is below twice the reserve. Expired data is deleted without waiting for its grace period.
     Little,
     /// At least twice the reserve is free, or the bucket is not a local folder.
     Enough,
@@ -43,7 +44,8 @@ impl Disk {
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
             return FreeSpace::Enough;
         }
-        // Assume enough space on an error, because low space would make the compactor skip grace periods.
+        // If the free space cannot be measured, assume that there is enough. Reporting low space would make the compactor delete expired
+        // blocks without their grace period.
         let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpace::Enough };
         let available = stats.available_space();
         let size = stats.total_space();

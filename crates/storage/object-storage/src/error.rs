@@ -22,8 +22,8 @@ pub enum StorageError {
         /// Key of the object.
         key: String,
     },
-    /// The disk has only its reserve left.
-    #[error("the disk is full except for storage.filesystem.reserve-bytes: {FREE_SPACE}")]
+    /// The disk is full, except for the space that `storage.filesystem.reserve-bytes` keeps free.
+    #[error("the disk is full except for the space that storage.filesystem.reserve-bytes keeps free: {FREE_SPACE}")]
     OnlyReserveLeft,
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
     #[error("storage cannot be used: {reason}")]
@@ -51,7 +51,7 @@ pub enum StorageError {
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// Any other failure. It is worth a retry unless the cause says otherwise. A write may or may not have taken effect.
+    /// Any other failure. Whether a retry can succeed depends on the underlying error. A write may or may not have taken effect.
     #[error("the {operation} request for object {key} failed")]
     Other {
         /// The operation, such as `get`.
@@ -82,7 +82,7 @@ impl StorageError {
         }
     }
 
-    /// Returns the details, if this is a request that the store's client reported as failed.
+    /// Returns the parsed description of the failed request, if this error came from the `object_store` client.
     pub(crate) fn failure(&self) -> Option<&Failure> {
         match self {
             Self::Other { source, .. } => source.downcast_ref::<Failure>(),

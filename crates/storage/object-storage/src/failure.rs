@@ -15,8 +15,8 @@ const BODY_CHARS_MAX: usize = 500;
 
 const MISSING_BUCKET: &str = "the bucket does not exist: create it, or correct its name in the settings";
 
-/// A failed request to the object store, described in one line. The error has no `source`, so that the response is not
-/// repeated when a chain of errors is printed.
+/// A failed request to the object store, described in one line. It deliberately has no underlying error (`Error::source`), so that printing
+/// a chain of errors does not repeat the store's response.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct Failure {
@@ -76,7 +76,8 @@ impl RootCause {
     /// error code.
     pub(crate) fn refuses_checksum(&self) -> bool {
         let is_refused = self.is_unsupported() || matches!(self.code(), Some("InvalidArgument" | "InvalidRequest"));
-        // Exclude the error of a bucket with Object Lock, which mentions the same header because it is missing.
+        // A bucket with Object Lock names the same header in its error, but because it requires the checksum. Do not treat that as a
+        // rejection.
         is_refused && self.0.to_ascii_lowercase().contains("x-amz-checksum") && !self.0.contains("is required")
     }
 

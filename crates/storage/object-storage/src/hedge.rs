@@ -10,9 +10,9 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
-/// Number of reads after which the budget allows one more hedged read.
+/// Each time this number of reads has been made, one more slow read may be sent a second time.
 const READS_PER_HEDGE: u32 = 20;
-/// Maximum number of hedged reads that the budget can save up.
+/// Maximum number of unused permits to repeat a slow read that can accumulate.
 const SAVED_MAX: u32 = 10;
 
 /// A token bucket that limits how many slow reads are sent a second time. All reads of a [`Bucket`](crate::Bucket)
@@ -37,7 +37,8 @@ impl HedgeBudget {
     }
 }
 
-/// Runs a read. If it has not finished after `after` and the budget allows it, calls `hedged` and starts a second read concurrently.
+/// Runs a read. If it has not finished after the time `after`, and the budget for repeated reads allows it, starts the same read a second
+/// time. The callback `hedged` is called when that happens.
 pub(crate) async fn hedged<T, E, F: Future<Output = Result<T, E>>>(
     clock: &SharedClock,
     after: Duration,

@@ -13,10 +13,12 @@ const LOCK: &str = "lock";
 /// Limits the recursion. Real keys are never nested this deeply.
 const DEPTH_MAX: usize = 32;
 
-/// Deletes the unfinished files below `folder` that were last written before `before`, and empty folders. Returns the number of deleted
-/// files. Call it before this process writes. `before` must be earlier than the start of any other process that may be writing there.
-pub fn remove_leftovers(folder: &Path, before: SystemTime) -> io::Result<u64> {
-    Ok(clean(folder, before, 0)?.removed)
+/// Deletes the temporary files of unfinished writes below `folder`, if they were last written before `cutoff`. Also deletes empty folders.
+/// Returns the number of deleted files.
+///
+/// Call it before this process writes. `cutoff` must be earlier than the start of any other process that may be writing there.
+pub fn remove_leftovers(folder: &Path, cutoff: SystemTime) -> io::Result<u64> {
+    Ok(clean(folder, cutoff, 0)?.removed)
 }
 
 #[derive(Default)]

@@ -1,5 +1,5 @@
-//! A small document per tenant, stored as a sequence of numbered states. Put-if-absent decides which writer creates the next state
-//! (`docs/formats/documents.md#settings`).
+//! A small document per tenant, such as its settings (`docs/formats/documents.md#settings`). Each change stores a complete new version,
+//! called a *state*, under the next number. Put-if-absent decides which of several writers gets that number.
 
 use std::future::ready;
 use std::marker::PhantomData;
@@ -15,18 +15,18 @@ use crate::{Bucket, ObjectEntry, StorageError};
 const FORMAT: u32 = 1;
 /// Maximum number of attempts to read or change a document while other writers change it too.
 const ATTEMPTS_MAX: usize = 16;
-/// How long a state is kept after its successor was written.
+/// How long an old version of a document is kept after the next version was written.
 const KEEP: Duration = Duration::from_secs(600);
-/// Maximum number of old states that one change deletes.
+/// Maximum number of old versions of a document that are deleted after one change.
 const SWEEP_MAX: usize = 1000;
 
-/// A state as it is written. The fields of the content are flattened into the same JSON object.
+/// One version of a document, in the form in which it is written. The fields of the content are flattened into the same JSON object.
 #[derive(Debug, Serialize)]
 struct NewState<'a, T> {
     format: u32,
     /// A random id, generated for each change.
     writer: &'a str,
-    /// The `writer` of the previous state.
+    /// The random id (`writer`) of the document's previous version.
     previous: &'a str,
     #[serde(flatten)]
     content: &'a T,
@@ -42,10 +42,10 @@ struct StoredState<T> {
     content: T,
 }
 
-/// Identifies one state of a document. The default value comes before the first state.
+/// Identifies one version of a document. The default value means that no version exists yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StateId {
-    /// The state's sequence number, starting at 1. The number 0 means that no state exists yet.
+    /// The version's sequence number, starting at 1. The number 0 means that no version exists yet.
     pub number: u64,
     writer: String,
 }
@@ -57,9 +57,9 @@ pub struct NumberedDocument<T> {
     clock: SharedClock,
     /// The document's folder, relative to the tenant's folder.
     folder: &'static str,
-    /// A folder that replaces `tenants/<tenant>/<folder>/` as the location of the states, if it is set.
+    /// If set, the document's versions are stored in this folder instead of `tenants/<tenant>/<folder>/`.
     root: Option<String>,
-    /// The document's name in error messages, where it follows "the".
+    /// What error messages call the document. It is inserted into texts such as "cannot read the …".
     what: &'static str,
     content: PhantomData<fn() -> T>,
 }
@@ -78,9 +78,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// newest state again.
     pub const RELIABLE_FOR: Duration = Duration::from_secs(KEEP.as_secs() / 2);
 
-    /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
-    pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, what: &'static str) -> Self {
-        Self { bucket, clock, folder, root: None, what, content: PhantomData }
+    /// Creates a handle to a document whose versions are stored in `tenants/<tenant>/<folder>/`. Error messages call the document
+    /// `display_name`.
+    pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, display_name: &'static str) -> Self {
+        Self { bucket, clock, folder, root: None, what: display_name, content: PhantomData }
     }
 
     /// Stores the document in the folder `root` instead of the tenant's folder, so that it survives the removal of the
@@ -90,16 +91,16 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Self { root: Some(root), ..self }
     }
 
-    /// Returns the bucket that holds the states.
+    /// Returns the bucket in which the document is stored.
     pub fn bucket(&self) -> &Bucket {
         &self.bucket
     }
 
-    /// Returns the newest state, or `None` if the document has never been written.
+    /// Returns the id and the content of the document's newest version, or `None` if it has never been written.
     pub async fn newest(&self, tenant: &TenantId) -> Result<Option<(StateId, T)>, StatusError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some((number, _)) = self.list(tenant).await?.pop() else { return Ok(None) };
-            // If the state was deleted between the two requests, a newer one exists, so list again.
+            // If the listed version was deleted before it could be read, a newer one exists, so list again.
             if let Some(state) = self.read(&self.key(tenant, number)).await? {
                 return Ok(Some((StateId { number, writer: state.writer }, state.content)));
             }
@@ -110,10 +111,11 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         )))
     }
 
-    /// Whether a state was written after `place`. This is one small request. The answer is reliable only within [`Self::RELIABLE_FOR`]
-    /// after `place` was known to be the newest, because old states are deleted.
-    pub async fn has_successor(&self, tenant: &TenantId, place: &StateId) -> Result<bool, StatusError> {
-        let next = self.bucket.head(&self.key(tenant, place.number.saturating_add(1))).await;
+    /// Whether the document has a newer version than `version`. This is one small request.
+    ///
+    /// Old versions are deleted, so the answer is reliable only within [`Self::RELIABLE_FOR`] after `version` was known to be the newest.
+    pub async fn has_successor(&self, tenant: &TenantId, version: &StateId) -> Result<bool, StatusError> {
+        let next = self.bucket.head(&self.key(tenant, version.number.saturating_add(1))).await;
         Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
     }
 
@@ -129,8 +131,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         self.update(tenant, move |mut content| ready(change(&mut content).map(|()| (Some(content), ())))).await
     }
 
-    /// Derives the next state from the newest, and repeats that on a newer state if another writer was faster. `next` returns the content
-    /// to write, if any, and a result for the caller. The state is durable when this returns.
+    /// Reads the newest version of the document, passes its content to `next`, and writes the result as a new version. If another writer
+    /// was faster, it repeats these steps.
+    ///
+    /// `next` returns the content to write, if any, and a result for the caller. The new version is durable when this returns.
     pub async fn update<R, F>(&self, tenant: &TenantId, next: impl Fn(T) -> F) -> Result<R, StatusError>
     where
         T: Default,
@@ -150,8 +154,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         )))
     }
 
-    /// Writes the successor of `before`. Returns `None` if another writer was faster. After an error, the state may or may not have been
-    /// written.
+    /// Writes `content` as the version that follows `before`. Returns `None` if another writer was faster. After an error, the version may
+    /// or may not have been written.
     pub async fn put_after(
         &self,
         before: &StateId,
@@ -163,7 +167,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
         self.bucket.put_if_absent(&key, bytes.into()).await.map_err(|error| StatusError::from_coded(&error))?;
-        // Read the state back, because the put's result is not reliable: after a lost response, a retry reports that the name is taken.
+        // Read the object back to see who wrote it. The put's result is not reliable: if its response was lost, the retry reports that the
+        // object already exists.
         if self.read(&key).await?.is_none_or(|state| state.writer != own.writer) {
             return Ok(None);
         }
@@ -171,11 +176,11 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Ok(Some(own))
     }
 
-    /// Checks that readers will see the new state, and deletes old states.
+    /// Checks that readers will see the version `own` that was just written, and deletes old versions of the document.
     async fn confirm_and_sweep(&self, tenant: &TenantId, own: &StateId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
-        // If newer states exist, the new state may have reused a deleted number. It is valid only if the next state
-        // names it as its predecessor.
+        // If later versions exist, this write may have been so slow that it reused the number of an old, deleted version. It counts only if
+        // the next version names it as its predecessor.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {
             let next = self.read(&self.key(tenant, own.number.saturating_add(1))).await?;
             if next.is_none_or(|next| next.previous != own.writer) {
@@ -188,8 +193,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         }
         let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
         let is_old = |(number, entry): &(u64, ObjectEntry)| *number < own.number && entry.last_modified_ms < before_ms;
-        // A state is deleted only when its successor is old, because readers may have used the state until the
-        // successor was written.
+        // A version is deleted by the age of the version that replaced it, not by its own age. Readers may have relied on it until it was
+        // replaced.
         let replaced = listed.windows(2).filter(|pair| is_old(&pair[1]));
         let old: Vec<String> = replaced.take(SWEEP_MAX).map(|pair| pair[0].1.key.clone()).collect();
         if let Err(error) = self.bucket.delete_all(&old).await {
@@ -199,7 +204,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Ok(())
     }
 
-    /// Lists the states, sorted by number.
+    /// Lists the stored versions of the document, sorted by number.
     async fn list(&self, tenant: &TenantId) -> Result<Vec<(u64, ObjectEntry)>, StatusError> {
         let folder = self.folder(tenant);
         let entries = self.bucket.list(&folder).await.map_err(|error| StatusError::from_coded(&error))?;
@@ -209,7 +214,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Ok(listed)
     }
 
-    /// Reads a state. Returns `None` if it does not exist.
+    /// Reads one version of the document. Returns `None` if it does not exist.
     async fn read(&self, key: &str) -> Result<Option<StoredState<T>>, StatusError> {
         let bytes = match self.bucket.get(key).await {
             Ok(bytes) => bytes,

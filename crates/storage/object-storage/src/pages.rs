@@ -7,11 +7,12 @@ use object_store::path::Path;
 
 use crate::{Bucket, StorageError};
 
-/// A page gets the timeout of an object of this size, because the store has to skip over deleted versions to fill it.
+/// One page of a listing gets the same timeout as reading an object of this size. It can be slow, because the store has to skip over
+/// deleted versions to fill the page.
 const PAGE_ALLOWANCE_BYTES: u64 = 64 << 20;
 
 impl Bucket {
-    /// Lists the objects below the folder that follow `offset`, and stops once it has at least `objects_max`.
+    /// Lists the objects below a folder whose keys sort after `offset`. Stops fetching pages once it has at least `objects_max` objects.
     pub(crate) async fn list_pages(
         &self,
         pages: &dyn PaginatedListStore,

@@ -1,5 +1,5 @@
-//! The startup probe, which checks the two properties that the log and the catalog rely on. A longer check helps operators to evaluate a
-//! store.
+//! The check of the object store at startup. The write-ahead log and the catalog need conditional creates to be atomic, and listings to
+//! show every finished put. A longer check helps operators to evaluate a store.
 
 use std::collections::BTreeSet;
 
@@ -58,10 +58,12 @@ impl Bucket {
         }
     }
 
-    /// Tests every feature that a server needs from a store. It bypasses the arbiter, so the result shows whether an arbiter is needed.
-    /// Writes 5 MiB and deletes them again. Set `counts_versions` if a version id implies that old versions are kept, as on S3 and Azure.
+    /// Tests every feature that a server needs from an object store. It tests the store's own conditional creates, even if etcd is
+    /// configured to decide between writers (`log.arbiter`). Writes 5 MiB and deletes them again.
+    ///
+    /// Set `checks_versioning` if a version id implies that old versions are kept, as on S3 and Azure.
     #[boxed]
-    pub async fn check_features(&self, counts_versions: bool) -> Vec<FeatureCheck> {
+    pub async fn check_features(&self, checks_versioning: bool) -> Vec<FeatureCheck> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let finding = |what, outcome: Result<String, StorageError>| FeatureCheck {
@@ -75,7 +77,7 @@ impl Bucket {
             finding("conditional creates", creates),
             finding("uploads in parts", bucket.probe_parts(&format!("{folder}/parts")).await),
         ];
-        if counts_versions {
+        if checks_versioning {
             findings.push(finding(
                 "old versions",
                 bucket.keeps_versions().await.map(|keeps| match keeps {
@@ -121,7 +123,7 @@ impl Bucket {
     pub async fn keeps_versions(&self) -> Result<bool, StorageError> {
         let key = format!("probe/{:032x}/version", rand::random::<u128>());
         self.put(&key, Bytes::new()).await?;
-        // Cloudflare R2 has no versioning, but reports a version id for a put. It does not report one for a read.
+        // Take the version id from a read, not from the put. Cloudflare R2 has no versioning, but still reports a version id for a put.
         let version = self.version(&key).await;
         self.delete(&key).await?;
         Ok(version?.is_some_and(|version| version != NO_VERSION))
@@ -136,7 +138,7 @@ impl Bucket {
 
     async fn probe_in(&self, folder: &str) -> Result<(), StorageError> {
         let keys = names_in(folder);
-        // Every request finishes even after a failure, so that no object appears after the cleanup.
+        // Wait for all requests, even if one fails. Otherwise a late request could create an object after the test objects were deleted.
         join_all(keys.iter().map(|key| self.probe_name(key)))
             .await
             .into_iter()

@@ -1,6 +1,6 @@
 //! Measures the age of objects so that a wrong wall clock cannot overstate it.
 //!
-//! Logs and catalogs require that some objects are kept for a minimum time, so that their keys cannot be reused. A
+//! Write-ahead logs and catalogs keep some objects for a minimum time, so that a suspended writer cannot create the same key again. A
 //! process whose clock is ahead would delete them too early.
 
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -10,11 +10,12 @@ use flamelake_runtime::clock::SharedClock;
 
 use crate::ObjectEntry;
 
-/// A lower bound of the store's clock: the timestamp of a listed object, plus the monotonic time that has passed after the listing.
+/// Estimates the current time of the object store's clock, without ever overestimating it. The estimate is the timestamp of a listed
+/// object, plus the monotonic time that has passed after the listing.
 #[derive(Debug)]
 pub struct StoreTime {
     clock: SharedClock,
-    /// A lower bound of the store's time at the moment when the monotonic clock was 0.
+    /// The earliest time that the object store's clock can have shown when this process's monotonic clock was 0. In Unix milliseconds.
     origin_ms: AtomicI64,
 }
 
@@ -24,18 +25,18 @@ impl StoreTime {
         Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
     }
 
-    /// Raises the lower bound with a listing that has just returned.
+    /// Improves the estimate of the store's clock from the timestamps in a listing that has just returned.
     pub fn observe(&self, entries: &[ObjectEntry]) {
         if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
     }
 
-    /// Whether the object is at least `age` old, according to both the store's clock and the wall clock.
-    pub fn is_older(&self, entry: &ObjectEntry, age: Duration) -> bool {
+    /// Whether the object was last modified at least `min_age` ago, according to both the store's clock and the local wall clock.
+    pub fn is_older(&self, entry: &ObjectEntry, min_age: Duration) -> bool {
         let store_ms = self.origin_ms.load(Ordering::Relaxed).saturating_add(millis(self.clock.monotonic()));
         let now_ms = store_ms.min(self.clock.unix_nanos() / 1_000_000);
-        now_ms.saturating_sub(entry.last_modified_ms) >= millis(age)
+        now_ms.saturating_sub(entry.last_modified_ms) >= millis(min_age)
     }
 }
 

@@ -28,19 +28,20 @@ use crate::{PartitionInfo, ProfileSource, SourceError};
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
 
-/// The partitions and tables of a block that one query reads.
+/// The partitions (per-service parts) and tables of a block that one query reads.
 #[derive(Debug)]
 pub struct BlockPlan {
     /// The numbers of the partitions that may contain matching rows, in ascending order.
     parts: Vec<u16>,
     needs: ReadRequirements,
-    /// The prefetched series, profiles and rollups, if labels were needed to find the matching partitions.
+    /// The prefetched tables of series, profiles and rollups (precomputed sums). They are present if the series' labels had to be read to
+    /// find the matching partitions.
     index: Option<ReadAhead>,
 }
 
 impl BlockPlan {
-    /// Plans a query on those partitions of the block that `source` includes. Returns `None` if the query can be answered from `block.json`
-    /// alone.
+    /// Plans which parts of the block the query reads. `source` is the block or a view of it, and only its partitions are considered.
+    /// Returns `None` if the query can be answered from `block.json` alone.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -53,8 +54,8 @@ impl BlockPlan {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
         admitted.retain(|partition| filter.may_match_partition(partition));
-        // Two cases need the table of locations: uploaded debug information resolves addresses per location, and a function search also
-        // lists the addresses that have no function name.
+        // Read the table of locations (code addresses) in two more cases. A function search needs it to list the addresses that have no
+        // function name. Uploaded debug information needs it to resolve addresses to names.
         let lists_addresses = needs.functions && admitted.iter().any(|it| !it.native_build_ids.is_empty());
         if lists_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
             needs.symbols = Some(SymbolDetail::Locations);
@@ -73,8 +74,8 @@ impl BlockPlan {
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
     pub fn estimate_work(&self, reader: &BlockReader, part: u16) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
-        // Each parallel task fetches its samples with a separate request, which pays off only if there are many samples. A query that reads
-        // samples is therefore weighed by its samples alone.
+        // If the query reads samples, estimate its cost by their number alone. The estimate decides how many parallel tasks are used, and
+        // each task fetches its samples with a separate request. That pays off only if there are many samples.
         if self.needs.samples.is_some() {
             return partition.samples;
         }
@@ -171,7 +172,8 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
 
 /// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
 fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
-    // A stack filter can also match on source files and binaries, which only the locations have.
+    // A stack filter can match on source files and binaries too. The function tree has only names, so such a query also needs the table of
+    // locations.
     let functions = Some(if query.stacks().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
         PartialQuery::TimeSpan(_) => return None,

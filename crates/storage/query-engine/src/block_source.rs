@@ -77,11 +77,11 @@ impl ProfileSource for BlockReader {
     }
 }
 
-/// Converts a partition number to the 16 bits that blocks use (docs/formats/block.md). The engine uses 32 bits, because an ingester's head
-/// can have more partitions.
+/// Converts a partition number to the 16 bits that blocks use (docs/formats/block.md). The engine uses 32 bits, because the data in an
+/// ingester's memory can have more partitions.
 fn block_part(part: u32) -> Result<u16, SourceError> {
     u16::try_from(part)
-        .map_err(|_| StatusError::internal(format!("partition number {part} is out of range for a block")).into())
+        .map_err(|_| StatusError::internal(format!("internal error: a query requested partition {part} of a block, but blocks have only 16-bit partition numbers; please report this")).into())
 }
 
 pub(crate) fn partition_info(block: Ulid, partition: &PartitionMeta) -> PartitionInfo {

@@ -1,4 +1,4 @@
-//! Checks the size limits of query results while a source is being read, so that an oversized query fails early.
+//! Checks the size limits of a query result while a block or an ingester's memory is being read, so that an oversized query fails early.
 
 use flamelake_model::merge::Bounds;
 
@@ -25,7 +25,7 @@ pub(crate) fn check_points(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_points(count)?)
 }
 
-/// Fails if a result has more exemplar candidates than [`Bounds::exemplars`] allows.
+/// Fails if a result tracks more profiles as possible exemplars (example profiles for a point) than [`Bounds::exemplars`] allows.
 pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_exemplars(count)?)
 }
@@ -35,7 +35,7 @@ pub(crate) fn check_function_points(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_function_points(count)?)
 }
 
-/// Fails if a heatmap has more dots than [`Bounds::dots`] allows.
+/// Fails if a heatmap has more dots (one per profile or span) than [`Bounds::dots`] allows.
 pub(crate) fn check_dots(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_dots(count)?)
 }

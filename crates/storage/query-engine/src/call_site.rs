@@ -7,9 +7,9 @@ use flamelake_symbols::SymbolSource;
 
 /// A call-site filter that has been resolved against the function tree of one partition.
 pub(crate) enum CallSite {
-    /// The query has no call site, so every stack passes.
+    /// The query does not restrict the call path, so every stack passes.
     Everything,
-    /// For each function node, whether it is at or below the call site.
+    /// For each node of the function tree, whether its call path starts with the path that the query requires.
     Below(Vec<bool>),
 }
 
@@ -57,7 +57,7 @@ impl CallSite {
         }
     }
 
-    /// Whether a stack passes the filter. If the query has no call site, this skips the lookup of the stack's function node.
+    /// Whether a stack passes the filter. If the query does not restrict the call path, this returns true without looking up the stack.
     pub(crate) fn accepts_stack(&self, symbols: &dyn SymbolSource, stack: u32) -> bool {
         matches!(self, Self::Everything) || self.accepts(symbols.function_node(stack))
     }

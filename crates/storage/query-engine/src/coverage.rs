@@ -1,5 +1,7 @@
-//! Computes coverage: the times at which each profiled process pushed profiles. It reads no samples. It uses the push summaries that a
-//! block stores, and reads individual profiles only where those summaries do not align with the query's range or steps.
+//! Computes coverage: the times at which each profiled process pushed profiles. It reads no samples.
+//!
+//! A block stores push summaries, each of which describes consecutive pushes of one process. Individual profiles are read only where those
+//! summaries do not align with the query's time range or its step interval.
 //!
 //! The rows are read twice. The first pass identifies the pushes: rows with the same time and profile id belong to one push. The second
 //! pass adds the totals of the selected series to the push summaries of their process.
@@ -28,8 +30,10 @@ use crate::{ProfileSource, SourceError};
 /// Estimated memory per entry in the hash table of pushes, including the table's unused capacity.
 const PUSH_BYTES: usize = 24;
 
-/// Returns the push summaries of every selected process. If it finds sample labels that the query does not list yet, it returns those
-/// labels, and the caller must repeat the query with them.
+/// Returns, for every selected process, summaries of when it pushed profiles.
+///
+/// To identify processes, the query must list the sample labels (labels that differ within one push, such as `handler`). If unlisted ones
+/// are found, they are returned, and the caller must repeat the query with them.
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -49,8 +53,8 @@ pub(crate) async fn query_coverage(
         for scan in &mut scans {
             scan.find_pushes(&mut found.new_sample_labels, stats).await?;
         }
-        // If a new sample label was found, each of its values would wrongly count as a separate process. The caller then repeats the query,
-        // so the summing is skipped.
+        // Skip the summing if an unlisted sample label (one that differs within a push) was found. Each of its values would wrongly count
+        // as a separate process, so the caller has to repeat the query anyway.
         for scan in scans.into_iter().filter(|_| found.new_sample_labels.is_empty()) {
             let part = scan.sum().await?;
             points += part.count_points();
@@ -66,8 +70,8 @@ pub(crate) async fn query_coverage(
     Ok(found)
 }
 
-/// The state of one scan over a partition. Each partition has two scans: one over its *pools* (similar processes whose pushes the block has
-/// already added up), and one over the remaining series.
+/// The state of one scan for the pushes in a partition. Each partition is scanned twice. One scan handles its *pools*, which are groups of
+/// similar processes whose pushes the block has already added up. The other handles the remaining series.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -83,15 +87,16 @@ struct Scan<'a> {
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessCoverage>,
-    /// The block's precomputed push summaries that the query uses. All rows of one slice have the same series and the same *owner*, which
-    /// is the series under which their pushes are counted.
+    /// The block's precomputed summaries of pushes that the query uses. The rows within one inner slice all have the same series and the
+    /// same *owner*. One push can be split into several series, and the owner is the series under which the push is counted.
     stored: Vec<&'a [PushRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
 impl<'a> Scan<'a> {
-    /// Prepares the two scans of a partition: first that of its pools, then that of its remaining series.
+    /// Prepares two scans of a partition. The first is for its pools (groups of similar processes that the block has already added up), and
+    /// the second for its remaining series.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -156,8 +161,10 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds each selected pool as one process, with the labels of the pool's first process. Sample labels that are found in a pool are
-    /// added to `new_labels`, because they also apply to processes outside the pool.
+    /// Adds each selected pool (a group of similar processes that the block has already added up) as if it were one process. It gets the
+    /// labels of the pool's first process.
+    ///
+    /// Labels that differ within one push of a pool are added to `new_labels`, because they also apply to processes outside the pool.
     fn add_pools(&mut self, members: &[PushRow], new_labels: &mut SampleLabels) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
@@ -190,7 +197,7 @@ impl<'a> Scan<'a> {
         self.gaps = gaps.iter().map(|gap| cells.clip(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
-            // The profile table was prefetched. Decode it even if no series needs it, or else every query would fetch it again.
+            // The profile table was prefetched. Decode it even if no series needs it. Otherwise every query would fetch it again.
             source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
         for section in sections {
@@ -215,8 +222,8 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Collects the push summaries of the selected processes. If one push has series of two processes, the labels in which they differ are
-    /// added to `new_labels`.
+    /// Finds when each selected process pushed profiles. One push can contain series that seem to belong to two processes. The labels in
+    /// which those series differ are then really sample labels, and are added to `new_labels`.
     async fn find_pushes(&mut self, new_labels: &mut SampleLabels, stats: &mut QueryStats) -> Result<(), SourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
         let mut shared_pushes = BTreeSet::new();
@@ -276,7 +283,8 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Runs the second pass: adds up the totals of the series that match the whole selector, including its matchers on sample labels.
+    /// Adds the total of each selected series to the pushes of its process, which an earlier pass has found. Unlike that pass, it applies
+    /// the whole selector, including matchers on labels that differ within one push.
     async fn sum(mut self) -> Result<Coverage, SourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
@@ -321,7 +329,7 @@ impl<'a> Scan<'a> {
 /// The index of a process, and the values of the query's `group_by` labels.
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
-/// Accumulates the [`GroupSums`] of the processes of one scan.
+/// Adds up the profile totals of each process, per group of the query's `group_by` labels (see [`GroupSums`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -329,8 +337,8 @@ struct Totals<'a> {
 }
 
 impl<'a> Totals<'a> {
-    /// Adds `(time in milliseconds, total)` pairs to the push summaries that contain those times. Consecutive pairs usually fall into the
-    /// same summary, so the last lookup is reused.
+    /// Adds `(time in milliseconds, total)` pairs to a process. Each pair goes to the summary of pushes whose time span contains it.
+    /// Consecutive pairs usually fall into the same summary, so the last lookup is reused.
     fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();

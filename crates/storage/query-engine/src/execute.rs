@@ -1,4 +1,4 @@
-//! The engine's entry point, which runs one query on one source.
+//! The engine's entry point, which runs one query on one source of profiles: a block, or the rows in an ingester's memory.
 
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_runtime::boxed;
@@ -12,7 +12,8 @@ use crate::{
     ProfileSource, QueryCache, SourceError, coverage, function_series, functions, heatmap, labels, pprof, time_series,
 };
 
-/// Runs a query on one source. Dropping the future cancels the query the next time that it yields or reads.
+/// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
+/// reads.
 ///
 /// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
 #[boxed]
@@ -27,7 +28,8 @@ pub async fn execute_cached(
     query: &PartialQuery,
     cache: &QueryCache,
 ) -> Result<PartialAnswer, SourceError> {
-    // The id filter and the process filter are views that wrap the source, so the query implementations below need not apply them.
+    // Wrap `source` in views that hide the rows with other span, trace or profile ids, and the rows of unselected processes. The code for
+    // each kind of query then need not apply these filters.
     let of_ids = IdFilteredSource::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let subset = query.processes().map(|filter| ProcessFilteredSource { source, filter });

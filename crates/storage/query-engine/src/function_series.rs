@@ -1,8 +1,9 @@
-//! Computes the self and total value of each function over time. Samples are first summed by time bucket and function node. The sums of
-//! each bucket are then turned into per-function values in one pass over the affected nodes, so no stack is walked per sample.
+//! Computes the self and total value of each function over time. Samples are first summed by time bucket and by node of the function tree.
+//! One pass over the affected nodes then turns each bucket's sums into per-function values, so no stack is walked per sample.
 //!
-//! A partition is read in slices (see `slices`), so that memory stays bounded for any time range. If the step is long enough for rollups,
-//! each bucket is read separately, because a rollup can be used only if it fits completely in one bucket.
+//! A partition is read a few time buckets at a time (see `slices`), so that memory stays bounded for any time range. If the buckets are
+//! long enough to use rollups (precomputed sums), each bucket is read separately. A rollup can be used only if it fits completely in one
+//! bucket.
 
 mod slices;
 mod cells;
@@ -29,8 +30,8 @@ use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
 use crate::{ProfileSource, QueryCache, SourceError};
 
-/// Computes the time series of every selected function in every group. It also returns each group's total over all functions, from which
-/// callers calculate a function's share.
+/// Computes the time series of every selected function, for each combination of the `group_by` label values (a group). It also returns each
+/// group's total over all functions, from which callers calculate a function's share.
 pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -99,7 +100,8 @@ pub(crate) async fn query_function_series(
     cells.finish()
 }
 
-/// Answers a query that has a single time bucket and at most one group per service, using the cached sum of each partition.
+/// Answers a function series query from the cached sum of each partition's samples. This works only if the query has a single time bucket
+/// and groups by nothing but the service.
 async fn from_partition_sums(
     sums: &PartitionSumReader<'_>,
     series_query: &FunctionSeriesQuery,
@@ -123,7 +125,7 @@ async fn from_partition_sums(
     cells.finish()
 }
 
-/// Maps each selected series of a partition to the number of its group.
+/// Maps each selected series of a partition to the index of its group, which is its combination of `group_by` label values.
 struct Groups(HashMap<u32, u32, foldhash::fast::RandomState>);
 
 impl Groups {
@@ -140,7 +142,7 @@ impl Groups {
     }
 }
 
-/// Everything that is needed to read the slices of one partition.
+/// Everything that is needed to read the samples of one partition, a few time buckets (a slice) at a time.
 struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
@@ -155,7 +157,8 @@ struct SliceReader<'a> {
 }
 
 impl SliceReader<'_> {
-    /// Reads the samples of a slice, and returns their sums by stack for each cell, in the order of `slice.cells`.
+    /// Reads the samples of a slice (a few consecutive time buckets). Returns their sums by stack for each cell (one time bucket of one
+    /// group of series), in the order of `slice.cells`.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
         let stacks = self.symbols.stack_count();
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();

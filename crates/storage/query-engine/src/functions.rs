@@ -16,7 +16,8 @@ pub(crate) async fn search_functions(
     query: &PartialQuery,
     index_query: &FunctionIndexQuery,
 ) -> Result<FunctionIndex, SourceError> {
-    // The index stops growing at the query's limit. The other size limits are checked on the merged result, not for each source.
+    // The list of found functions stops growing at the query's limit. The other size limits are checked later, after the results of all
+    // blocks and ingesters are merged.
     let mut index = FunctionIndex::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {

@@ -15,7 +15,8 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
-/// Returns the dots of every group, sorted by group.
+/// Returns one dot (a time and a value) per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the
+/// groups are sorted.
 pub(crate) async fn query_heatmap(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -96,13 +97,14 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
     }
 }
 
-/// Collects the dots of each group, and maps the series of the current partition to their groups.
+/// Collects the heatmap's dots (one per profile or span) for each combination of `group_by` label values. It also maps the series of the
+/// current partition to these groups.
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,
     dots: Vec<BTreeMap<DotKey, Dot>>,
     count: usize,
-    /// For each series of the current partition, its group and the labels of its dots.
+    /// For each series of the current partition: the index of its group, and the labels that its heatmap dots are reported with.
     series: HashMap<u32, (usize, Labels)>,
 }
 

@@ -1,4 +1,4 @@
-//! A view of a source that contains only the samples whose span, trace or profile id matches the query's selector (see
+//! A view of stored profiles that contains only the samples whose span, trace or profile id matches the query's selector (see
 //! `flamelake_model::sample_ids`).
 //!
 //! The totals of profiles are recomputed from the samples that pass, so every kind of query works on the view unchanged.
@@ -17,7 +17,7 @@ use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
 /// The span and trace id columns. The id filter always reads both, regardless of the columns that the query requests.
 pub(crate) const ID_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
 
-/// A source that is filtered by span, trace or profile id.
+/// A view of a [`ProfileSource`] that has only the samples with a matching span, trace or profile id.
 pub(crate) struct IdFilteredSource<'a> {
     source: &'a dyn ProfileSource,
     matchers: Vec<IdMatcher>,
@@ -130,7 +130,7 @@ impl ProfileSource for IdFilteredSource<'_> {
         self.source.samples(part, series, from, to, ID_COLUMNS, &mut narrow).await
     }
 
-    /// Rollups have no ids, so this reads every sample.
+    /// Precomputed sums (rollups) have no span, trace or profile ids, so this reads the individual samples instead.
     async fn summed(
         &self,
         part: u32,

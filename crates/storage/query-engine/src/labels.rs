@@ -1,4 +1,5 @@
-//! Label queries. They are answered from the series' metadata, or from partition summaries if those are enough.
+//! Queries for label names, label values and label sets. They are answered from the metadata of the series. If the service name and profile
+//! types of each partition are enough, no series is read.
 //!
 //! A series is included if its time span overlaps the query's range, even if none of its profiles is in that range
 //! (docs/compatibility/query.md#time-ranges).
@@ -72,7 +73,7 @@ pub(crate) async fn query_label_sets(
     Ok(sets)
 }
 
-/// Whether a label query has to read series, because the partition summaries are not enough.
+/// Whether a label query has to read the series, because the service name and profile types of each partition cannot answer it.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
     !is_hidden && listed_labels(query).is_none()
@@ -108,8 +109,8 @@ fn reduce(labels: &Labels, names: &[String]) -> Labels {
     Labels::from_pairs(names.filter_map(|name| labels.get(name).map(|value| (name, value))))
 }
 
-/// Builds the label sets from the partition summaries, without reading any series. This is the fast path for Grafana's frequent requests
-/// for services and profile types.
+/// Builds the label sets from the service name and profile types of each partition, without reading any series. This is the fast path for
+/// Grafana's frequent requests for services and profile types.
 fn summaries(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
@@ -133,13 +134,14 @@ pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
     pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
 }
 
-/// Whether a label is internal metadata that label queries hide: the sampling rule that kept a profile, or a marker that describes the
-/// series' values.
+/// Whether a label is internal, so that label queries hide it. One such label names the sampling rule that kept a profile. The others are
+/// markers, such as the one for profiles without samples.
 fn is_annotation(name: &str) -> bool {
     name == label_name::SAMPLED_BY || empty_profile::is_marker(name)
 }
 
-/// Returns the sampling annotation of a series, under the annotation name that Pyroscope clients expect.
+/// If a sampling rule kept the profiles of this series, returns that rule as the annotation `pyroscope.ingest.sampled`, which Pyroscope
+/// clients expect.
 pub(crate) fn sampling_annotation(labels: &Labels) -> Option<Label> {
     let value = labels.get(label_name::SAMPLED_BY)?;
     Some(Label { name: "pyroscope.ingest.sampled".into(), value: value.into() })

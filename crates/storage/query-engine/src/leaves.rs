@@ -17,8 +17,8 @@ impl LeafMap {
     pub(crate) fn resolve(symbols: &dyn SymbolSource, skips: &[FunctionRegex]) -> Self {
         let count = if skips.is_empty() { 0 } else { symbols.function_node_count() };
         let mut leaves: Vec<u32> = (0..count).collect();
-        // For each stack, the first expression that does not remove all frames takes effect. Apply the expressions in reverse order, so
-        // that earlier ones overwrite later ones.
+        // Several expressions can apply to a stack. The first one that leaves at least one frame wins. So go through them in reverse order,
+        // and let earlier ones overwrite the results of later ones.
         for skip in skips.iter().rev() {
             let mut is_skipped = vec![None; symbols.name_count() as usize];
             let mut ends = vec![0; count as usize];
@@ -35,8 +35,8 @@ impl LeafMap {
         Self(leaves)
     }
 
-    /// Replaces each stack id in `values` with the id of the stack's leaf function node, and drops the stacks that are empty or outside the
-    /// call site.
+    /// Replaces each stack id in `values` with the node of the function tree in which the stack ends. Drops the stacks that are empty, or
+    /// that do not start with the call path that `site` requires.
     pub(crate) fn replace_stacks(&self, symbols: &dyn SymbolSource, site: &CallSite, values: &mut Vec<(u32, i64)>) {
         symbols.replace_by_function_nodes(values);
         // A stack without any function maps to the root node, and flame graphs omit such stacks.

@@ -1,10 +1,11 @@
-//! The query engine for every source of profiles, whether an ingester's head or a block. It selects series, filters rows, aggregates by
-//! integer ids, and resolves names last.
+//! The query engine for every source of profiles: a block, or an ingester's head (the rows in its memory). It selects series, filters rows,
+//! aggregates by integer ids, and resolves names last.
 //!
-//! The engine does no I/O of its own and has no wire types. Its answers are the exact partial results of `model::query`, so they do not
-//! depend on how rows are spread over sources. The work is proportional to the rows in range plus the function nodes of the
-//! touched partitions, never to samples times stack depth. Label queries never read rows
-//! (docs/design/queries.md#queries-that-read-no-samples).
+//! The engine does no I/O of its own, and does not know the API's message types. Each answer is an exact partial result of `model::query`.
+//! The merged result therefore does not depend on how rows are spread over sources.
+//!
+//! The time for a query grows with the rows in its range, plus the size of the function trees that it touches. It does not grow with
+//! samples times stack depth. Label queries never read rows (docs/design/queries.md#queries-that-read-no-samples).
 
 mod source;
 mod result_cache;

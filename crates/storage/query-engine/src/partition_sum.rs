@@ -1,5 +1,6 @@
-//! Adds up the selected samples of a partition, and caches the sum (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as
-//! values on the partition's *call trie*, the tree of all its call paths.
+//! Adds up the selected samples of a partition (one service's data in a block or an ingester), and caches the sum
+//! (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as values on the partition's *call trie*, the tree of all its call
+//! paths.
 //!
 //! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its cache key describes the selected rows,
 //! and not the query that selected them. So the sum is reused by any query that covers the same rows of the partition, even with a shifted
@@ -23,10 +24,11 @@ use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_wit
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 
-/// The sum by call path of the positive samples that a query selects in one partition.
+/// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
 struct PartitionSum {
-    /// Usually one tree. An ingester's head has a second one, for the stacks that were added after its call trie was built.
+    /// The summed values, usually as one call tree. Data in an ingester's memory can have a second tree, for the stacks that arrived after
+    /// the first tree's structure was built.
     trees: Vec<SourceTree>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
@@ -42,7 +44,7 @@ impl CacheValue for PartitionSum {
     }
 }
 
-/// Reads the partition sums of one query from one source.
+/// Adds up the samples that one query selects in each partition of a block or an ingester's memory. It reuses cached sums where possible.
 pub(crate) struct PartitionSumReader<'a> {
     source: &'a dyn ProfileSource,
     cache: &'a QueryCache,
@@ -53,7 +55,7 @@ pub(crate) struct PartitionSumReader<'a> {
 }
 
 impl<'a> PartitionSumReader<'a> {
-    /// Creates a reader for `query`. Returns `None` if this kind of query is not answered from partition sums.
+    /// Creates a reader for `query`. Returns `None` if this kind of query cannot be answered from one sum of samples per partition.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &'a PartialQuery, cache: &'a QueryCache) -> Option<Self> {
         let filter = match query {
             PartialQuery::Tree { filter, .. }
@@ -65,7 +67,8 @@ impl<'a> PartitionSumReader<'a> {
         Some(Self::with_filter(source, query, filter, cache))
     }
 
-    /// Creates a reader for a query that is known to use partition sums. `filter` must be the query's own sample filter.
+    /// Creates a reader for a query that is known to need only one sum of samples per partition. `filter` must be the query's own sample
+    /// filter.
     pub(crate) fn with_filter(
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
@@ -81,7 +84,8 @@ impl<'a> PartitionSumReader<'a> {
         select_series(self.source, &self.series_filter).await
     }
 
-    /// Returns the trees of a partition. Their profiles and samples are added to `stats`, even if the sum comes from the cache.
+    /// Returns the summed samples of a partition as call trees. The number of profiles and samples behind them is added to `stats`, even if
+    /// the sum comes from the cache.
     pub(crate) async fn read_trees(
         &self,
         partition: &SelectedPartition,
@@ -100,7 +104,8 @@ impl<'a> PartitionSumReader<'a> {
         };
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
-        // Link each tree to its cache entry, so that memory which the cache already accounts for is not also charged to the query.
+        // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory then counts only against the cache, and
+        // not against the query's memory limit too.
         let hand_out =
             |tree: SourceTree| if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
@@ -109,7 +114,7 @@ impl<'a> PartitionSumReader<'a> {
     /// Computes the cache key of a partition's sum. Returns `None` if the sum must not be cached.
     async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, SourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
-        // Uploaded symbols can rename the functions of the same rows, so their version is part of the key.
+        // Uploaded debug information can change the function names of the same rows, so its version is part of the cache key.
         let names = self.source.debug_info_version(partition.part).await?;
         let SampleFilter { call_site, leaf_skips, through, stacks, .. } = self.filter;
         let leaf_skips = Vec::from_iter(leaf_skips.iter().map(FunctionRegex::as_str));
@@ -126,8 +131,8 @@ impl<'a> PartitionSumReader<'a> {
         ))))
     }
 
-    /// Lists each selected series with the first and last nanosecond to read. These are clamped to the times of the series, so that all
-    /// ranges that contain the whole series give the same key.
+    /// Lists each selected series with the first and last nanosecond to read, for use in a cache key. The times are clamped to the time
+    /// span of the series. All query ranges that contain the whole series therefore give the same key.
     fn list_rows(&self, partition: &SelectedPartition) -> Vec<(u32, i64, i64)> {
         let mut rows = Vec::with_capacity(partition.series.len());
         for &series in &partition.series {
@@ -158,8 +163,8 @@ impl<'a> PartitionSumReader<'a> {
         let sums = StackSums::with_partial_sums(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
-        // Building a call trie is expensive, so a growing head reuses a trie that was built earlier. The stacks that were added later go
-        // into a second, small tree.
+        // Building the call trie (the tree of all call paths) is expensive, and an ingester's data keeps growing. So reuse a trie that was
+        // built earlier, and put the newer stacks into a second, small tree.
         if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, cache)).flatten() {
             let stacks = older.stack_count();
             let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();
@@ -173,7 +178,8 @@ impl<'a> PartitionSumReader<'a> {
     }
 }
 
-/// Lists the partitions whose sums for this query are cached, so that their symbols and samples need not be fetched. It reads their series.
+/// Lists the partitions for which `cache` already has the sum of the samples that this query selects. Their symbols and samples need not be
+/// fetched. To compute the cache keys, it reads the series of the partitions.
 ///
 /// # Errors
 /// Fails like [`execute`](crate::execute()).
@@ -194,14 +200,16 @@ pub async fn list_summed_partitions(
     Ok(summed)
 }
 
-/// Whether the query has a single bucket, and no groups within a service.
+/// Whether the query needs only one sum per service: it has a single time bucket, and groups by no label other than `service_name`.
 pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
     series.last_point() == series.selection.range.start()
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
-/// Whether a function series query is answered from partition sums. A query with a stack filter that requests only totals is not: it can
-/// skip resolving names, which is cheaper than building a partition sum.
+/// Whether a function series query is answered from the cached sum of each partition's samples.
+///
+/// One exception is a query that has a stack filter and requests only totals. It needs no function names, so reading its samples directly
+/// is cheaper than building those sums.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
     let needs_no_tree = series.functions.is_none() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree
@@ -211,7 +219,8 @@ fn resolve_site(symbols: &dyn SymbolSource, filter: &SampleFilter) -> CallSite {
     CallSite::resolve(symbols, &filter.call_site).require_function(symbols, filter.through.as_deref())
 }
 
-/// Converts sums by stack id into a tree of functions, applying the call site and the leaf skips.
+/// Converts sums by stack id into a tree of functions. It drops the stacks that do not start with the call path in `site`. It also removes
+/// the functions in `filter.leaf_skips` from the leaf end of each stack.
 fn build_tree(
     symbols: &dyn SymbolSource,
     site: &CallSite,

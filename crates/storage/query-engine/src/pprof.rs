@@ -38,7 +38,8 @@ pub(crate) async fn export_pprof(
     let mut covered = CoverageCollector::default();
     let shown = shown.map(KeptCallPaths::new);
     let mut charge = Charge::empty();
-    // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
+    // An export for Go's profile-guided optimisation (PGO) uses whole profiles, and ignores the filter on the call path
+    // (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select_series(source, &series_filter).await? {
         if let Some(stacks) = &filter.stacks {
@@ -64,7 +65,8 @@ pub(crate) async fn export_pprof(
             translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
             charge.set(builder.memory_bytes()).await;
         } else {
-            // Stacks share their nodes in a block, but pprof lists each one in full. A single partition can therefore need a lot of memory.
+            // Reserve memory before writing the stacks. A block stores common stack prefixes once, but pprof lists each stack in full, so
+            // even one partition can need a lot.
             charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
             translator.add(&sums, &site, None, &mut builder);
         }
@@ -72,7 +74,7 @@ pub(crate) async fn export_pprof(
         pause().await;
     }
     builder.add_coverage(covered.coverage);
-    // Charge an extra 50% for the encoded profile, which is smaller than the builder's tables.
+    // Count an extra 50% against the query's memory limit for the encoded profile, which is smaller than the builder's tables.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
 }
@@ -147,8 +149,8 @@ impl<'a> SymbolTranslator<'a> {
         Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
     }
 
-    /// Adds the stacks that pass the call-site filter to `builder`. If `leaf` is given, that location is appended to each stack as its
-    /// innermost frame.
+    /// Adds the stacks that start with the call path in `site` to `builder`. If `leaf` is given, that location is appended to each stack as
+    /// its innermost frame.
     fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
         // `path` and `locations` hold the nodes and locations of the previous stack, starting at the root. Stacks with neighbouring ids
         // usually share a long prefix, which then need not be translated again.

@@ -1,6 +1,7 @@
-//! A view of a source that has only the pushes that a [`ProcessFilter`] accepts.
+//! A view of stored profiles that has only the pushes that a [`ProcessFilter`] accepts.
 //!
-//! It narrows the series and times of each read, so every kind of query works on it unchanged, and rollups are still used.
+//! It narrows the series and times of each read. Every kind of query therefore works on it unchanged, and precomputed sums (rollups) are
+//! still used.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use flamelake_symbols::{SymbolDetail, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
 
-/// A source that is restricted to some profiled processes, each within its own time ranges.
+/// A view of a [`ProfileSource`] that is restricted to some profiled processes, each within its own time ranges.
 pub(crate) struct ProcessFilteredSource<'a> {
     pub(crate) source: &'a dyn ProfileSource,
     pub(crate) filter: &'a ProcessFilter,

@@ -28,9 +28,11 @@ const ENTRY_BYTES: usize = 384;
 
 /// A value that can be stored in a [`ResultCache`].
 pub trait CacheValue: Any + Send + Sync {
-    /// Returns the memory of the value in bytes, excluding the shared call tries of [`list_tries`](Self::list_tries).
+    /// Returns the memory of the value in bytes. This excludes the call tries (trees of call paths) that it shares with other values, which
+    /// [`list_tries`](Self::list_tries) returns.
     fn own_bytes(&self) -> usize;
-    /// Returns the call tries that the value refers to. Several cached values may share a trie.
+    /// Returns the call tries (trees of all call paths of a partition) that the value refers to. Several cached values may share one, so
+    /// its memory is counted separately.
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         Vec::new()
     }
@@ -105,7 +107,8 @@ struct Entry {
 struct Entries {
     by_slot: HashMap<Slot, Entry, RandomState>,
     by_use: BTreeMap<u64, Slot>,
-    /// The number of entries that refer to each call trie, keyed by the trie's address.
+    /// For each call trie (a shared tree of call paths), the number of cache entries that refer to it. The key is the trie's memory
+    /// address.
     holders: HashMap<usize, usize, RandomState>,
     uses: u64,
     bytes: usize,
@@ -184,12 +187,12 @@ impl QueryCache {
         Self { access: self.access.as_ref().map(renew), counts: Arc::clone(&self.counts) }
     }
 
-    /// Returns the number of partition sums that this query had to compute (cache misses).
+    /// Returns for how many partitions this query had to add up the samples, because their sum was not cached.
     pub fn computed_sums(&self) -> u64 {
         self.counts.computed.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of partition sums that this query found in the cache (cache hits).
+    /// Returns for how many partitions this query found the sum of the samples in the cache.
     pub fn reused_sums(&self) -> u64 {
         self.counts.reused.load(Ordering::Relaxed)
     }

@@ -4,7 +4,8 @@ use flamelake_model::ProfileId;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
 
-/// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's call site is tested separately, per stack.
+/// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's condition on the call path is not part of
+/// this type, and is tested per stack.
 pub(crate) struct RowFilter {
     profiles: Vec<ProfileId>,
     spans: Vec<u64>,

@@ -14,24 +14,27 @@ use flamelake_runtime::pause;
 use crate::sample_filter::RowFilter;
 use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
 
-/// Number of series that are passed to a source in one call. Between calls, the query yields to other tasks.
+/// Number of series that are read from a block or an ingester's memory in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
 /// Number of series that are matched before the query yields to other tasks. Opening a partition counts as [`PARTITION_SERIES`] series.
 const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
-/// The smallest query step for which rollups are used. The shortest rollups cover five minutes, but they never fit into a five-minute
-/// bucket: a rollup includes its start time, and that time belongs to the previous bucket.
+/// The shortest time bucket for which a query uses rollups (precomputed sums).
+///
+/// The shortest rollups cover five minutes, but they never fit into a five-minute bucket. A rollup covers `[t, t + 5 min)` while a bucket
+/// covers `(t, t + 5 min]`, so the rollup's first instant is in the previous bucket.
 const ROLLUP_STEP_MS: i64 = 600_000;
 
-/// A query's selection, with precomputed values for matching series.
+/// The time range, profile type and label selector of a query, prepared for testing many series.
 pub(crate) struct SeriesFilter<'a> {
     selection: &'a Selection,
     /// The profile type as it appears in the label `__profile_type__`.
     type_id: Option<String>,
-    /// Whether to include series whose stacks were stripped by sampling. By default, only label queries include them.
+    /// Whether to include series with the label `__sampled__="true"`, whose stacks were removed at ingestion by a sampling rule. By
+    /// default, only label queries include them.
     stripped: bool,
-    /// The names of the sample labels; set only for coverage queries. These queries read whole pushes, so they also select empty profiles
-    /// and ignore matchers on sample labels.
+    /// The names of the labels that differ within one push, such as `handler`. It is set only for coverage queries, which find when each
+    /// process pushed. They read whole pushes, so they ignore matchers on these labels and also select profiles without samples.
     sample_labels: Option<&'a SampleLabels>,
     processes: Option<&'a ProcessFilter>,
     /// The kind of precomputed block sums that can answer the query, if any.
@@ -41,7 +44,7 @@ pub(crate) struct SeriesFilter<'a> {
 }
 
 impl<'a> SeriesFilter<'a> {
-    /// Creates the filter for a label query. It includes the series whose stacks were stripped by sampling.
+    /// Creates the filter for a label query. It includes the series whose stacks were removed at ingestion by a sampling rule.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
         let (from, to) = query.row_time_range();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
@@ -90,7 +93,8 @@ impl<'a> SeriesFilter<'a> {
         }
     }
 
-    /// Whether the query selects only by service, so that a partition matches completely or not at all.
+    /// Whether the query selects only by service name, and not even by profile type. A partition holds one service, so it then matches
+    /// completely or not at all.
     pub(crate) fn matches_whole_partitions(&self) -> bool {
         self.type_id.is_none() && self.selects_only_by_service()
     }
@@ -104,7 +108,8 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether the partition can have a matching series.
     pub(crate) fn may_match_partition(&self, partition: &PartitionInfo) -> bool {
-        // A partition's metadata does not list the profile types of its empty profiles, so coverage queries skip the type check.
+        // A partition's metadata omits the types of profiles that have no samples. Coverage queries, which find when each process pushed,
+        // need those profiles too, so they skip the type check.
         let types = &partition.profile_types;
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
@@ -149,7 +154,8 @@ impl<'a> SeriesFilter<'a> {
     }
 }
 
-/// Whether a function series query can read rollups instead of individual profiles. This requires a long step and no id filter.
+/// Whether a function series query can read rollups (precomputed sums) instead of individual profiles. This requires long time buckets, and
+/// no filter on span, trace or profile ids.
 pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
     series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
 }

@@ -1,6 +1,8 @@
-//! Adds up the samples of one service across many blocks, in one symbol table that all versions of the service share
-//! (docs/design/queries.md#a-service-is-summed-once). The sum acts as a source with a single profile. Filters, flame graphs and tables over
-//! a long range then read one partition instead of one per day.
+//! Adds up the samples of one service across many blocks (docs/design/queries.md#a-service-is-summed-once). All versions of the service
+//! share one symbol table in the sum.
+//!
+//! Queries can run on the sum as if it were a block with a single profile. Filters, flame graphs and tables over a long range then read one
+//! partition instead of one per day.
 
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheValue, PartitionInfo, ProfileSource, QueryCache, SourceError, execute_cached};
 
-/// The sum by stack of the positive samples that a query selects from one service.
+/// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
 pub struct ServiceSum {
     series: Arc<[SeriesEntry]>,
@@ -45,16 +47,17 @@ pub struct ServiceSumBuilder {
 #[derive(Debug, Default)]
 struct GrowingSum {
     symbols: SymbolTable,
-    /// The wrapping sum of each stack.
+    /// The sum of each stack's values, indexed by stack id. It wraps around on overflow.
     sums: Vec<i64>,
     stats: QueryStats,
-    /// True if the sum grew too large and its earlier part was already returned, so that it holds only the remaining rows.
+    /// True if these sums hold only the later rows. The sums of the earlier rows reached the memory limit, and were already returned to the
+    /// caller.
     is_rest: bool,
 }
 
 impl ServiceSumBuilder {
-    /// Creates a builder for the sum of the rows that `query` selects in `range`. The sum uses at most about `bytes_max` bytes. Returns
-    /// `None` if such a sum cannot answer the query, or if other queries are unlikely to reuse it.
+    /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
+    /// if one sum per stack cannot answer the query, or if other queries are unlikely to reuse the sum.
     pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.filter()?;
@@ -94,8 +97,10 @@ impl ServiceSumBuilder {
         self.growing.lock().memory_bytes()
     }
 
-    /// Adds the rows of a source. `query` must be [`Self::query`], or select the same rows of this source. Whenever the sum exceeds its
-    /// memory limit, the builder starts a new one. The sums that were completed in this way are returned.
+    /// Adds the samples of `source` to the sum. `query` must be [`Self::query`], or select the same rows of `source`.
+    ///
+    /// Whenever the sum exceeds its memory limit, the builder finishes it and starts an empty one. The sums that were finished in this way
+    /// are returned.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -136,7 +141,8 @@ impl ServiceSumBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the sum, and whether it is complete. It is incomplete if [`Self::add`] has already returned a part of it.
+    /// Returns the summed samples, and whether they include everything that was added. They do not if [`Self::add`] reached the memory
+    /// limit and has already returned a part.
     pub fn finish(&self) -> (ServiceSum, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
@@ -153,8 +159,8 @@ impl GrowingSum {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
-            // Queries count only positive samples, so a sum that has wrapped to a negative number would be dropped. Store it as several
-            // positive values whose wrapping sum is that number.
+            // A sum of positive values can overflow and become negative, and queries would then ignore it. So store it as three positive
+            // values that add up to the same number with the same overflow.
             let parts = if sum > 0 { [sum, 0, 0] } else { [i64::MAX, 1, sum - i64::MIN] };
             for part in parts.into_iter().take_while(|part| *part > 0) {
                 stacks.push(stack);
@@ -168,8 +174,8 @@ impl GrowingSum {
 }
 
 impl ServiceSum {
-    /// Runs a query on this sum, with the same result as on the original blocks. The query must be one for which [`ServiceSumBuilder::new`]
-    /// builds this sum.
+    /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
+    /// that was passed to [`ServiceSumBuilder::new`].
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).

@@ -1,5 +1,5 @@
-//! Truncates the stacks of a pprof export to the call paths that remain after the limit on nodes is applied
-//! (docs/design/queries.md#exports-with-a-limit-on-nodes).
+//! Applies a limit on the number of call tree nodes to a pprof export. Each stack is cut off where it leaves the call paths that the limit
+//! keeps (docs/design/queries.md#exports-with-a-limit-on-nodes).
 
 use std::collections::HashMap;
 
@@ -15,7 +15,7 @@ const HIDDEN: u32 = u32::MAX;
 /// The call paths that the export keeps. Maps a parent node and a function name to the index of the child node.
 pub(crate) struct KeptCallPaths<'a>(HashMap<(u32, &'a str), u32, foldhash::fast::RandomState>);
 
-/// The sums by stack of one partition, after truncation.
+/// The summed value of each stack in one partition, after stacks were shortened to meet an export's limit on nodes.
 pub(crate) struct TruncatedStacks {
     /// The stacks that keep all their locations.
     pub(crate) whole: StackSums,

@@ -1,5 +1,5 @@
 //! [`ProfileSource`], the interface through which the engine reads stored profiles. This crate implements it for blocks, and `ingester`
-//! implements it for the head.
+//! implements it for its head (the rows that are still in memory).
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,19 +20,19 @@ use crate::CacheKey;
 pub enum PartitionContentId {
     /// A block and the number of its partition. These rows and their symbols never change.
     Block(Ulid, u16),
-    /// A partition in an ingester's head.
+    /// A partition in an ingester's head (the rows that are still in memory).
     Head {
         /// The partition's revision. It changes with every change to the partition, and no other partition has the same value.
         revision: u64,
-        /// A sequence number in the write-ahead log. Only rows from later segments are included.
+        /// The number of a segment of the write-ahead log. Only the rows of later segments are part of the contents.
         above: u64,
     },
 }
 
-/// The metadata of one partition, which holds the data of one service in a source.
+/// The metadata of one partition. A partition holds the data of one service in a block or in an ingester's memory.
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
-    /// The number by which the source's methods identify the partition.
+    /// The partition's number, which the methods of [`ProfileSource`] take as their `part` argument.
     pub part: u32,
     /// Identifies the partition's contents in cache keys. If it is `None`, sums of the partition are not cached.
     pub rows_id: Option<PartitionContentId>,
@@ -48,10 +48,10 @@ pub struct PartitionInfo {
     pub max_time: TimestampNs,
 }
 
-/// An error from reading a source or running a query on it.
+/// An error from reading a block or an ingester's rows, or from running a query on them.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
-    /// A block is damaged or missing. The query can still be answered from the other sources.
+    /// A block is damaged or missing. The query can still be answered from the other blocks and the ingesters.
     #[error("cannot read the profile data of {name}: {reason}")]
     Damaged {
         /// Name of the block.
@@ -66,11 +66,12 @@ pub enum SourceError {
     Status(#[from] StatusError),
 }
 
-/// The rows of one tenant in an immutable snapshot of a head, or in one block. Every `part` argument comes from
-/// [`ProfileSource::partitions`]. The methods mirror those of [`BlockReader`], which describes their results.
+/// The rows of one tenant in one block, or in an immutable snapshot of an ingester's head (the rows in its memory). Every `part` argument
+/// is a partition number from [`ProfileSource::partitions`]. The methods mirror those of [`BlockReader`], which describes their results.
 #[async_trait]
 pub trait ProfileSource: Send + Sync {
-    /// Returns the source's name for logs and for reports of excluded blocks: a ULID, or `head`.
+    /// Returns a name for log messages and for reports of excluded blocks. It is the block's ULID, or `head` for the rows in an ingester's
+    /// memory.
     fn name(&self) -> String;
     /// Returns the source's partitions.
     fn partitions(&self) -> Vec<PartitionInfo>;
@@ -95,8 +96,8 @@ pub trait ProfileSource: Send + Sync {
         columns: SampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError>;
-    /// Passes samples to a caller that only sums them by stack. Unlike `samples`, it omits span and trace ids, and it may combine several
-    /// profiles of a series into a rollup that has no profile id.
+    /// Passes samples to a caller that only adds them up by stack. Unlike `samples`, it omits span and trace ids. It may also pass a rollup
+    /// (a precomputed sum) in place of several profiles of a series, and a rollup has no profile id.
     async fn summed(
         &self,
         part: u32,

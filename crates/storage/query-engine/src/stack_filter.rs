@@ -1,4 +1,5 @@
-//! Builds a partition's function tree with the query's stack filter applied. It also builds call tries for heads, which do not store one.
+//! Builds a partition's function tree with the query's stack filter applied. It also builds the call trie (the tree of all call paths) for
+//! data in an ingester's memory, which does not store one.
 //!
 //! The web UI requests a flame graph, a table and a chart with the same filter, so recent trees are cached. The trees contain no sample
 //! values, so deleting profiles does not invalidate them.
@@ -17,7 +18,8 @@ use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 
 /// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
-/// A head's call trie is rebuilt when it lacks more than `1 / GROWTH_SHARE` of the head's stacks.
+/// The cached call trie (the tree of all call paths) of an ingester's partition goes out of date as new stacks arrive. It is rebuilt when
+/// it lacks more than the fraction `1 / GROWTH_SHARE` of the stacks.
 const GROWTH_SHARE: u32 = 8;
 
 impl CacheValue for FilteredSymbols {
@@ -30,8 +32,10 @@ impl CacheValue for FilteredSymbols {
     }
 }
 
-/// Returns the stack filter's rules and its corrections for `service` as text, for use in cache keys. Callers add the granularity to the
-/// key themselves.
+/// Returns two texts for use in cache keys. The first has the stack filter's rules. The second has the tenant's overrides of what counts as
+/// the own code of `service`, as opposed to libraries.
+///
+/// Callers must add the filter's granularity (the unit of code that one frame represents) to the key themselves.
 pub(crate) fn describe_stack_filter(stacks: &StackFilter, service: &str) -> (String, Option<String>) {
     (stacks.to_string(), stacks.corrections.get(service).map(ToString::to_string))
 }
@@ -66,13 +70,16 @@ pub(crate) async fn function_tree(
     Ok(tree)
 }
 
-/// Returns `symbols` unchanged if they have a call trie, and otherwise a cached or new copy that has one.
+/// Returns symbols that have a call trie (the tree of all call paths, in preorder). That is `symbols` itself if it has one, and otherwise a
+/// cached or newly built copy.
 pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
-/// Like [`with_trie`], but the result may lack the newest stacks. A head grows with most pushes, and building a call trie pays off only if
-/// many queries share it. Returns `None` if the symbols already have a trie, or if a new trie could not be cached.
+/// Like [`with_trie`], but the result may lack the newest stacks. An ingester's symbols grow with most pushes, and building the tree of all
+/// call paths pays off only if many queries share it.
+///
+/// Returns `None` if the symbols already have that tree, or if a new one could not be cached.
 pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCache) -> Option<Arc<dyn SymbolSource>> {
     symbols.table_id().filter(|_| symbols.trie().is_none())?;
     let stacks = symbols.stack_count();

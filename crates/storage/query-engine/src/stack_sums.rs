@@ -16,13 +16,15 @@ use flamelake_runtime::pause;
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
 const DENSE_SHARE: u32 = 16;
 
-/// Number of array slots that can be cleared and read in the time of one hash table lookup.
+/// A cost ratio for choosing between a dense array and a hash table of sums. Clearing and reading this number of array slots takes as long
+/// as one hash table lookup.
 const SLOTS_PER_SAMPLE: u64 = 32;
 
-/// Number of array slots that take as much memory, and roughly as much time, as one sample in the list.
+/// A cost ratio for choosing between a dense array of sums and a plain list of samples. This number of array slots takes as much memory,
+/// and roughly as much time, as one listed sample.
 const SLOTS_PER_LISTED_SAMPLE: u32 = 2;
 
-/// Wrapping sums of sample values by stack.
+/// The sum of the sample values for each stack id. The sums wrap around on overflow.
 pub(crate) enum StackSums {
     Listed { parts: Vec<(u32, i64)>, stacks: u32 },
     Sparse { sums: HashMap<u32, i64, foldhash::fast::FixedState>, stacks: u32 },
@@ -199,8 +201,10 @@ pub(crate) async fn sum_stacks(
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Passes the samples of some series of the partition `part` to `sink`. If `columns` is `None`, it reads rollups (precomputed sums) where
-/// possible. It prefers the rollups of the whole service, if `filter` allows them, to the rollups of each series.
+/// Passes the samples of some series of the partition `part` to `sink`.
+///
+/// If `columns` is `None`, it reads rollups (precomputed sums) where possible. A block can have rollups per series and for the whole
+/// service. Those for the whole service are used first, if `filter` allows them.
 pub(crate) async fn read_samples(
     source: &dyn ProfileSource,
     part: u32,
@@ -211,7 +215,7 @@ pub(crate) async fn read_samples(
     sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
 ) -> Result<(), SourceError> {
     let (from, to) = range.into_inner();
-    // The gaps are the parts of the range that no rollup of the whole service covers.
+    // Read the precomputed sums of the whole service first. `gaps` are the parts of the time range that they do not cover.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
             Box::pin(block.summed_service(part as u16, *first, TimeCells::new(from, to, i64::MAX), sink)).await?
@@ -232,7 +236,7 @@ pub(crate) async fn read_samples(
 
 /// Returns the error for a stack id that the partition's symbols do not have.
 pub(crate) fn unknown_stack_error(source: &dyn ProfileSource) -> SourceError {
-    let reason = "a sample refers to a stack id that is not in the symbol table".to_owned();
+    let reason = "the data is damaged: a sample refers to a stack id that is not in the symbol table".to_owned();
     SourceError::Damaged { name: source.name(), reason, missing: false }
 }
 

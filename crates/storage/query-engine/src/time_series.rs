@@ -67,7 +67,8 @@ async fn sum_profiles(
     Ok(())
 }
 
-/// Adds the samples whose stacks pass the call site and the stack filter. A profile without any such sample is not counted.
+/// Adds the samples whose stacks start with the required call path and pass the stack filter. A profile without any such sample is not
+/// counted.
 async fn sum_samples(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -110,7 +111,8 @@ async fn sum_samples(
     if in_range { Ok(()) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Collects the points of each group, and holds the lookup tables for the series of the current partition.
+/// Collects the points of a time series query for each combination of `group_by` label values (a group). It also holds the lookup tables
+/// for the series of the current partition.
 struct Buckets<'a> {
     query: &'a TimeSeriesQuery,
     grid: TimeGrid,
@@ -120,19 +122,21 @@ struct Buckets<'a> {
     entries: std::sync::Arc<[SeriesEntry]>,
     /// The group of each selected series.
     group_of: HashMap<u32, usize, RandomState>,
-    /// The sampling annotation of each selected series that has one.
+    /// For each selected series that a sampling rule has kept, the annotation that names the rule.
     annotation_of: HashMap<u32, Label>,
     /// Whether the query's profile type measures a state (a gauge, such as memory in use) rather than an amount per period.
     all_states: bool,
-    /// The series of the current partition that measure a state. Sample labels split a profile into several series, but a state must be
-    /// averaged over whole profiles, so these series need deduplication.
+    /// The series of the current partition that measure a gauge, such as memory in use. A gauge is averaged over the number of profiles.
+    /// Labels on samples can split one profile into several series, so these series must not count the same profile twice.
     states: HashSet<u32, RandomState>,
-    /// Maps each group and state profile to the one series in which that profile is counted. A retried push that was stored twice occurs
-    /// twice in that series, so it is counted as often as it is summed. The map is per partition, because all series of one service's
-    /// profile are in the same partition.
+    /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several series. It maps `(group,
+    /// profile id)` to the first such series, and only rows of that series are counted.
+    ///
+    /// A retried push that was stored twice occurs twice in that series, so it is counted as often as it is summed. One map per partition
+    /// is enough, because all series of a profile are in the same partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
-    /// Whether the partition holds hourly sums. Each such row counts as the number of profiles that it sums, and is never used as an
-    /// exemplar.
+    /// Whether each row of the partition is the sum of an hour of profiles, as in old blocks. Such a row counts as the number of profiles
+    /// that it sums, and is never returned as an exemplar (an example profile).
     is_hourly: bool,
     /// Whether the query requests exemplars.
     exemplars: bool,

@@ -1,4 +1,5 @@
-//! Builds a tree, a tree set or a table of functions from the sums of the selected partitions.
+//! Adds up the selected samples of each partition, and combines these sums into a query result. The result is one merged call tree, a set
+//! of unmerged trees, or a table of functions.
 
 use flamelake_model::function_series::FunctionMatch;
 use flamelake_model::function_sums::FunctionSums;
@@ -11,7 +12,7 @@ use flamelake_runtime::query_memory::{Charge, QueryMemory};
 use crate::partition_sum::PartitionSumReader;
 use crate::{SourceError, bounds};
 
-/// Combines the partition sums of one query into its result. Only samples with a positive value are included.
+/// Combines the summed samples of all selected partitions into the result of one query. Only samples with a positive value are included.
 pub(crate) struct TreeReader<'a> {
     pub(crate) sums: PartitionSumReader<'a>,
     pub(crate) stats: &'a mut QueryStats,
@@ -43,8 +44,8 @@ impl TreeReader<'_> {
 
     /// Returns the self value and the total of each selected function.
     pub(crate) async fn read_function_sums(self, functions: &FunctionMatch) -> Result<FunctionSums, SourceError> {
-        // Merge tables of similar size, so that each table on this stack is less than half as long as the previous one. Merging every
-        // service into one long table would take quadratic time.
+        // `tables` is a stack in which each table is less than half as long as the one below it. Tables of similar size are merged to keep
+        // it that way. Merging every service into one long table would take quadratic time.
         let mut tables = Vec::<FunctionSums>::new();
         let mut add = |tree: SourceTree| {
             let mut table = tree.function_sums(functions);

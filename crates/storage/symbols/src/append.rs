@@ -35,7 +35,7 @@ impl<T: Copy> AppendVec<T> {
     /// Appends an item and returns its index.
     ///
     /// # Panics
-    /// Panics at 2³² items. A head reaches its size limit and is flushed long before that.
+    /// Panics at 2³² items. An ingester reaches its memory limit and flushes its symbols long before that.
     pub(crate) fn push(&mut self, item: T) -> u32 {
         let at = u32::try_from(self.len).expect("fewer than 2^32 items: heads are bounded by bytes");
         if self.len.is_multiple_of(CHUNK_ITEMS) {
@@ -56,7 +56,8 @@ impl<T: Copy> AppendVec<T> {
 /// Returns the last chunk for writing. If it is shared, it is first copied, with capacity for `more` items.
 fn writable_tail<T: Copy>(chunks: &mut [Arc<Vec<T>>], more: usize, items_max: usize) -> &mut Vec<T> {
     let tail = chunks.last_mut().expect("the caller has pushed a chunk");
-    // Reading the count is much cheaper than a second `get_mut`, and chunks have no weak references.
+    // Check the reference count to see whether the chunk is shared. That is much cheaper than an extra `Arc::get_mut`, and it is enough
+    // because chunks have no weak references.
     if Arc::strong_count(tail) > 1 {
         // A plain clone would have no spare capacity, so the first push would reallocate it again.
         let capacity = (tail.len() * 2).clamp(16, items_max).max(tail.len() + more);

@@ -6,7 +6,8 @@ use std::hash::BuildHasher;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
-/// Finds ids by content. The hash seed is random, which is safe because ids are assigned in order of insertion.
+/// Finds the id of an item by its content. The hash seed is random, but the ids are still deterministic, because they are assigned in order
+/// of insertion.
 #[derive(Default)]
 pub(crate) struct Interner {
     ids: HashTable<Entry>,
@@ -42,7 +43,8 @@ impl Interner {
     }
 }
 
-/// Spreads 32 bits over 64, because the table takes the position from the low bits and the tag from the high bits.
+/// Expands a 32-bit hash to 64 bits. The hash table needs both ends to vary: it picks the slot by the low bits, and compares the high bits
+/// to skip mismatches.
 fn spread(short: u32) -> u64 {
     u64::from(short).wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }

@@ -1,4 +1,4 @@
-//! The rows of a symbol table, which the growing table shares with its immutable snapshots.
+//! The stored strings, functions, locations and tree nodes of a symbol table. The growing table shares them with its immutable snapshots.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ pub(crate) struct FunctionRow {
     pub(crate) start_line: i64,
 }
 
-/// A mapping. Its strings are stored as string ids.
+/// A mapping, which is a binary that is loaded into a process's memory. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MappingRow {
     pub(crate) memory_start: u64,
@@ -49,7 +49,7 @@ pub(crate) struct FunctionNode {
     pub(crate) name: u32,
 }
 
-/// All rows of a table. A clone shares their chunks.
+/// All strings, functions, locations, mappings and tree nodes of a symbol table. A clone shares their memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rows {
     id: TableId,
@@ -80,7 +80,8 @@ impl Rows {
     }
 }
 
-/// An immutable view of a [`crate::SymbolTable`], shared by its clones. Name ids are string ids, so not every name belongs to a function.
+/// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. Its name ids are the ids of all strings in the table, so some of
+/// them are not function names.
 #[derive(Clone, Debug)]
 pub struct SymbolSnapshot {
     rows: Arc<Rows>,

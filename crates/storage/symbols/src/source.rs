@@ -1,4 +1,4 @@
-//! The view of symbols that the query engine and the block writer use, whether the symbols are in a head or in a block.
+//! The interface through which the query engine and the block writer read symbols, whether these are in an ingester's memory or in a block.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +21,7 @@ pub struct FunctionView<'a> {
 /// One (possibly inlined) frame of a location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LineView {
-    /// Function id in the same source.
+    /// The function's id in the [`SymbolSource`] that returned this line.
     pub function: u32,
     /// Line number.
     pub line: i64,
@@ -30,7 +30,7 @@ pub struct LineView {
 /// A position in a program's code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocationView<'a> {
-    /// Mapping id in the same source.
+    /// The id of the mapping (the loaded binary) in the [`SymbolSource`] that returned this location.
     pub mapping: u32,
     /// Address; 0 for symbolised locations.
     pub address: u64,
@@ -60,8 +60,8 @@ pub struct MappingView<'a> {
 pub enum SymbolDetail {
     /// The function tree and its names, which are enough for flame graphs.
     Functions,
-    /// Also the location tree, locations, functions and mappings, as pprof needs them. Without this level, a source's `stack_parent`,
-    /// `stack_location`, `location`, `function` and `mapping` panic.
+    /// Everything that a pprof export needs: the function tree, and also the location tree, locations, functions and mappings. If symbols
+    /// were read without this level, the methods `stack_parent`, `stack_location`, `location`, `function` and `mapping` panic.
     Locations,
 }
 
@@ -78,18 +78,21 @@ impl Default for TableId {
 
 /// Read access to a partition's symbols. Ids are consecutive from 0.
 ///
+/// There are two trees. In the *location tree*, each node is a stack of code locations, and its id is the stack id. In the *function tree*,
+/// each node is a path of function names.
+///
 /// Invariants:
 ///
 /// - Node 0 of both trees is the root, which is the empty stack and its own parent.
 /// - Every other node has a parent with a smaller id, so one pass from the highest id downwards can add values up to the root.
-/// - A location without lines gets a function node that is named after its address. Such locations are left out above the outermost
-///   location that has lines.
+/// - A location that has only an address gets a function node that is named after that address. Such locations are left out if they come
+///   before the first named function, counted from the root.
 pub trait SymbolSource: Send + Sync {
-    /// Number of location-tree nodes, root included.
+    /// Returns the number of stacks (nodes of the location tree), including the empty stack at the root.
     fn stack_count(&self) -> u32;
-    /// Parent (caller side) of a location-tree node.
+    /// Returns the stack that remains when the leaf location of `stack` is removed.
     fn stack_parent(&self, stack: u32) -> u32;
-    /// Returns the location of a node other than the root.
+    /// Returns the id of the leaf location of `stack`, which must not be the empty stack.
     fn stack_location(&self, stack: u32) -> u32;
     /// Returns the node of the function tree in which a stack ends.
     fn function_node(&self, stack: u32) -> u32;
@@ -112,8 +115,8 @@ pub trait SymbolSource: Send + Sync {
     fn trie(&self) -> Option<Arc<CallTrie>> {
         None
     }
-    /// Returns the id of the append-only table behind this source, if there is one. Two sources with the same id and
-    /// the same number of stacks have the same stacks.
+    /// Returns the id of the append-only symbol table that these symbols come from, if there is one. Two snapshots with the same table id
+    /// and the same number of stacks have the same stacks.
     fn table_id(&self) -> Option<TableId> {
         None
     }

@@ -1,7 +1,7 @@
-//! The growing symbol table of a partition in the head.
+//! The growing symbol table of one service in an ingester's memory.
 //!
-//! A known location or stack is found by its fingerprint. Only a new location has its strings interned, and only a new stack walks the
-//! tree.
+//! A known location or stack is found by its fingerprint, a 128-bit hash of its content. Strings are interned only for a new location, and
+//! the tree of stacks is walked only for a new stack.
 
 mod absorb;
 mod children;
@@ -18,13 +18,13 @@ use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
 use crate::{LineView, SymbolSnapshot};
 
-/// The empty stack, in both trees.
+/// The id of the empty stack, which is the root of both the location tree and the function tree.
 const ROOT: u32 = 0;
 /// Maximum number of build ids that a partition records for later symbolisation.
 pub const NATIVE_BUILD_IDS_MAX: usize = 1024;
-/// Stacks per batch, chosen so that their locations fit in the L1 cache.
+/// Number of stacks that are interned together, chosen so that their locations fit in the CPU's L1 cache.
 const BATCH_STACKS: usize = 64;
-/// Marks an id that has not been translated yet.
+/// Marks an id of an incoming profile that has not been translated to an id of the table yet.
 const UNKNOWN: u32 = u32::MAX;
 
 /// The append-only symbols of one partition. Ids are consecutive from 0, in order of insertion, and never change.
@@ -47,15 +47,15 @@ struct Index {
     /// Children in the function tree by (parent, name).
     function_nodes: ChildIndex,
     location_names: LocationNames,
-    /// String ids of the build ids of locations without lines.
+    /// The build ids of the binaries that have unsymbolised locations (addresses without a function), as string ids.
     native_build_ids: Vec<u32>,
-    /// The fingerprints of the locations, and of the whole stacks, that arrived in profile frames.
+    /// These two indexes find the locations and the whole stacks of pushed profiles by a 128-bit hash of their content.
     location_fingerprints: FingerprintIndex,
     stack_fingerprints: FingerprintIndex,
 }
 
-/// The function names of each location, outermost first. Each new node of the location tree needs them, and reading them from the rows of
-/// locations, lines and functions would miss the CPU's caches three times.
+/// The function names of each location, outermost first. Each new stack needs them. Looking them up through the location, its lines and
+/// their functions would miss the CPU's caches three times.
 #[derive(Debug, Default)]
 struct LocationNames {
     /// The string ids of the function names, concatenated over all locations.
@@ -64,8 +64,8 @@ struct LocationNames {
     ends: Vec<u32>,
 }
 
-/// Maps the ids in the current profile frame to ids in the table. An entry is [`UNKNOWN`] until it is needed. The
-/// struct is kept between frames only to reuse its allocations.
+/// Maps the ids in the profile that is being interned to ids in the table. An entry is [`UNKNOWN`] until it is needed. The struct is kept
+/// between profiles only to reuse its allocations.
 #[derive(Debug, Default)]
 struct Scratch {
     strings: Vec<u32>,
@@ -90,8 +90,8 @@ impl SymbolTable {
         Self { rows, index: Index::default(), scratch: Scratch::default() }
     }
 
-    /// Interns all symbols of a frame, and sets `out[i]` to the id of the frame's stack `i`. The cost is linear in the total depth of its
-    /// stacks plus its new symbols, regardless of the table's size.
+    /// Interns all symbols of one encoded profile (`frame`), and sets `out[i]` to the table's id for the profile's stack `i`. The cost is
+    /// linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
     pub fn intern(&mut self, frame: &Frame, out: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
@@ -105,13 +105,14 @@ impl SymbolTable {
         SymbolSnapshot::new(self.rows.clone())
     }
 
-    /// Returns the number of location-tree nodes. The ingester uses it to limit the table's growth.
+    /// Returns the number of distinct stacks and stack prefixes (nodes of the location tree). The ingester uses it to limit the table's
+    /// growth.
     pub fn stack_count(&self) -> u32 {
         self.rows.stacks.len()
     }
 
-    /// Returns the build ids of the binaries that have locations without lines, spelled as in the mappings. There are at most
-    /// [`NATIVE_BUILD_IDS_MAX`].
+    /// Returns the build ids of the binaries that have unsymbolised locations (addresses without a function), exactly as the profiles
+    /// spelled them. There are at most [`NATIVE_BUILD_IDS_MAX`].
     pub fn native_build_ids(&self) -> impl Iterator<Item = &str> {
         self.index.native_build_ids.iter().map(|id| self.rows.string(*id))
     }
@@ -186,8 +187,8 @@ impl Index {
         self.stacks.push(&mut rows.stacks, StackNode { parent, location, function_node })
     }
 
-    /// Returns the function-tree node below which a location's functions go. Unnamed callers above the outermost function are left out.
-    /// Otherwise a thread's start address would split stacks that users see as equal.
+    /// Returns the node of the function tree below which the functions of `location` are added. If all callers so far are addresses without
+    /// a name, that is the root. Otherwise a thread's start address would split stacks that users see as equal.
     fn function_node_above(&self, rows: &Rows, parent: u32, location: u32) -> u32 {
         let has_lines = |location: u32| !self.location_names.range(location).is_empty();
         if has_lines(location) {

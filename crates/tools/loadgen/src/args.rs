@@ -23,7 +23,7 @@ pub(crate) struct Args {
     /// not reported.
     #[arg(long)]
     pid: Vec<u32>,
-    /// Data folder of the server. Its size is reported as bytes at rest.
+    /// Data folder of the server. Its size is reported as the disk space that the profiles take.
     #[arg(long)]
     data: Option<PathBuf>,
     /// Base URL of a second server to compare with. It receives the same pushes at the same time, and the servers take turns on the same
@@ -43,7 +43,7 @@ pub(crate) struct Args {
     /// Multiplier for the number of profiles, which makes the load last longer.
     #[arg(long, default_value = "1")]
     pub(crate) scale: NonZeroUsize,
-    /// Number of profiles at scale 1.
+    /// Number of profiles to push, before it is multiplied by --scale.
     #[arg(long, default_value_t = NonZeroUsize::new(STANDARD_PROFILES).expect("not zero"))]
     profiles: NonZeroUsize,
     /// Number of services that send profiles.
@@ -65,8 +65,8 @@ pub(crate) struct Args {
     /// Like --cpu-recording, for heap profiles [default: a heap profile of the Go compiler]
     #[arg(long)]
     heap_recording: Vec<PathBuf>,
-    /// Number of distinct stacks that the CPU profiles of a service can have. Recorded stacks are combined to reach it. 0 = only the
-    /// recorded stacks.
+    /// Number of distinct stacks in the CPU profiles of a service. If the recording has fewer, new stacks are made by joining parts of
+    /// recorded ones. 0 = only the recorded stacks.
     #[arg(long, default_value_t = 50_000)]
     stacks: usize,
     /// Seed of the random numbers. The same seed and recordings give the same profiles.
@@ -80,7 +80,7 @@ pub(crate) struct Args {
     /// unrealistically good.
     #[arg(long, default_value = "1")]
     pub(crate) repeat: NonZeroUsize,
-    /// Write all heads to blocks (POST /ingester/flush) before the queries.
+    /// Flush the profiles in the server's memory to blocks (POST /ingester/flush) before the queries.
     #[arg(long)]
     pub(crate) flush: bool,
     /// Seconds to wait between the last push and the queries.
@@ -132,7 +132,8 @@ impl Args {
     pub(crate) fn fleet(&self) -> anyhow::Result<SimulatedFleet> {
         let mut cpu = Vec::new();
         let mut rng = StdRng::seed_from_u64(0);
-        // The stacks do not depend on the seed, so loads with different seeds come from the same programs.
+        // The seed changes which stacks are sampled, but not which stacks exist. Runs with different seeds therefore simulate the same
+        // programs.
         for recording in recordings(&self.cpu_recording, Recording::go_compiler_cpu)? {
             let population = CpuPopulation::new(recording, self.stacks, &mut rng)?;
             if population.len() < self.stacks {

@@ -1,7 +1,8 @@
 //! Generates the load: which pod sends which profile at which time.
 //!
-//! Each pod sends a CPU profile every 15 s and a heap profile every minute, up to the present. Halfway through, each service is replaced by a
-//! new version, one pod after the other. A profile depends only on the recordings, the seed and its place in the load.
+//! Each pod sends a CPU profile every 15 s and a heap profile every minute, up to the present. Halfway through, each service is replaced by
+//! a new version, one pod after the other. The content of a profile depends only on the recorded pprof files, the seed and the profile's
+//! index in the load.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,7 +16,7 @@ use rand::rngs::StdRng;
 use crate::population::{CpuPopulation, HeapPopulation};
 use crate::program::{CPU, HEAP, ServiceBuild};
 
-/// The number of profiles at scale 1: what 60 pods send in 15 minutes.
+/// The default number of profiles, which is what 60 pods send in 15 minutes.
 pub(crate) const STANDARD_PROFILES: usize = 4500;
 /// The number of pods in the standard load.
 pub(crate) const STANDARD_PODS: usize = 60;
@@ -76,7 +77,7 @@ impl LoadShape {
         let slot = |(number, (round, sender, is_heap)): (usize, (usize, usize, bool))| {
             let service = sender % self.services;
             let pod = sender / self.services;
-            // The pods send one after the other within a round.
+            // In each round, every pod sends one CPU profile. Spread the pods' send times evenly over the round.
             let time_ns = now_ns - (round as i64 + 1) * round_ns + sender as i64 * (round_ns / senders as i64);
             let version = u8::from(rounds - round > rounds / 2 + pod % rounds.div_ceil(4));
             ScheduledProfile { number, service, pod, version, is_heap, time_ns }
@@ -105,7 +106,8 @@ impl LoadShape {
     }
 }
 
-/// The programs that the services run. If there are several recordings of a kind, the services use them in turn.
+/// The simulated programs that the services run, each built from a recorded profile. If there are several CPU or heap recordings, they are
+/// assigned to the services round-robin.
 #[derive(Debug)]
 pub(crate) struct SimulatedFleet {
     /// The CPU stacks of each recorded program. There is at least one.

@@ -105,7 +105,7 @@ async fn store(args: &Args, pushes: &[PushRun], servers: &mut [Server]) -> anyho
     Ok(())
 }
 
-/// Runs the queries. If they cover a load that was just pushed, it also reports which share of the pushed CPU time each server returns.
+/// Runs the queries. If this run also pushed the profiles, it reports which share of the pushed CPU time each server's queries return.
 async fn query(
     args: &Args,
     queries: &[Query],

@@ -1,10 +1,12 @@
 //! Generates profiles by drawing random samples from the stacks of a recorded profile, as a profiler would. Every generated profile is
 //! different.
 //!
-//! A short CPU recording shows only a part of a program's stacks: two thirds of the samples of the Go compiler's profile have a stack that
-//! occurs once. That share estimates how likely the next sample is to have a new stack (Good-Turing). So new stacks are added, and they
-//! share the weight of the rarest ones. A new stack has the callers of one stack and the callees of another, joined at a location that both
-//! contain. Every call in it has therefore been recorded.
+//! A short CPU recording shows only a part of a program's stacks. In the Go compiler's profile, two thirds of the samples have a stack that
+//! occurs only once. By the Good-Turing estimate, the next sample would therefore have a new stack with a probability of two thirds. So new
+//! stacks are generated, and they share the total probability of the rarest recorded stacks.
+//!
+//! A new stack has the callers of one recorded stack and the callees of another, joined at a location that both contain. Every call in it
+//! has therefore been recorded.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -19,7 +21,7 @@ use crate::recording::{Recording, Stack};
 pub(crate) const CPU_PERIOD_NS: i64 = 10_000_000;
 /// The allocated bytes that one sample represents.
 pub(crate) const HEAP_PERIOD_BYTES: i64 = 512 * 1024;
-/// The median number of samples in a CPU profile of 15 seconds. The mean is a quarter of a core.
+/// The median number of samples in a CPU profile of 15 seconds. On average, a profile then shows a quarter of a CPU core in use.
 const CPU_SAMPLES: f64 = 330.0;
 /// The number of sampled allocations in a heap profile.
 const HEAP_SAMPLES: usize = 300;
@@ -40,14 +42,16 @@ pub(crate) struct CpuPopulation {
 }
 
 impl CpuPopulation {
-    /// Builds a population of `size` stacks, by dropping the rarest recorded stacks or by generating new ones. It has fewer if no more can
-    /// be generated. A size of 0 keeps exactly the recorded stacks. The last value of each stack is its sampling weight.
+    /// Builds a set of `size` stacks to sample from, by dropping the rarest recorded stacks or by generating new ones. It has fewer if no
+    /// more can be generated. A size of 0 keeps exactly the recorded stacks.
+    ///
+    /// The probability of sampling a recorded stack follows its value of the recording's last sample type.
     pub(crate) fn new(recording: Recording, size: usize, rng: &mut impl Rng) -> anyhow::Result<Self> {
         let weighed =
             recording.stacks.iter().map(|(stack, values)| (stack.clone(), values.last().map_or(0, |last| *last)));
         let mut weighed: Vec<_> = weighed.filter(|(_, weight)| *weight > 0).collect();
         weighed.sort_by_key(|(_, weight)| -weight);
-        let rarest = weighed.last().context("a CPU recording has no positive values")?.1;
+        let rarest = weighed.last().context("a CPU recording has no sample with a positive value: pass another pprof file with --cpu-recording")?.1;
         let frequent = weighed.iter().take_while(|(_, weight)| *weight > rarest).count();
         let rare_weight = rarest as f64 * (weighed.len() - frequent) as f64;
 
@@ -83,7 +87,7 @@ pub(crate) struct HeapPopulation {
 }
 
 impl HeapPopulation {
-    /// Builds the population from a recording, which must have the four sample types of a Go heap profile.
+    /// Builds the set of allocation stacks to sample from. The recorded profile must have the four sample types of a Go heap profile.
     pub(crate) fn new(recording: Recording) -> anyhow::Result<Self> {
         ensure!(
             recording.stacks.iter().all(|(_, values)| values.len() == 4),

@@ -50,7 +50,8 @@ pub(crate) const HEAP: ProfileKind = ProfileKind {
     duration_ns: 60_000_000_000,
 };
 
-/// The recorded program, with the function names of one service and the addresses of one version.
+/// One version of one simulated service. It is the recorded program, with function names that are specific to the service and addresses
+/// that are specific to the version.
 #[derive(Debug)]
 pub(crate) struct ServiceBuild<'a> {
     pub(crate) recording: &'a Recording,
@@ -135,7 +136,7 @@ impl ServiceBuild<'_> {
     }
 }
 
-/// Assigns pprof ids, starting at 1, to the entries of a recording's table in the order of their first use.
+/// Assigns pprof ids to the locations or the functions of a recorded profile. The ids start at 1, in the order of first use.
 struct Numbering {
     /// The id of each table entry, or 0 if the entry has not been used yet.
     ids: Vec<u64>,

@@ -31,7 +31,7 @@ pub(crate) struct PushRun {
 struct Outcome {
     latencies_ms: Vec<f64>,
     refused: Vec<String>,
-    /// The CPU time in the acknowledged profiles.
+    /// The total CPU time that the samples of the acknowledged profiles report, in nanoseconds.
     cpu_ns: i64,
 }
 
@@ -85,7 +85,7 @@ impl PushRun {
         self.outcome.cpu_ns
     }
 
-    /// Adds the measurements to the server's figures.
+    /// Adds the measurements of these pushes to the report of `server`.
     pub(crate) fn report(&self, server: &mut Server) -> anyhow::Result<()> {
         self.report_efficiency("profiles per CPU second", server)?;
         let figures = &mut server.figures;

@@ -1,4 +1,5 @@
-//! Reads a real pprof file into dense tables of stacks, locations and functions. The load consists of parts of such recordings.
+//! Reads a real pprof file (a *recording*) into tables of stacks, locations and functions that are indexed from 0. The generated profiles
+//! are made from the stacks of such recordings.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::Read as _;

@@ -120,7 +120,7 @@ impl Report {
     }
 }
 
-/// A percentile of the values, or zero if the slice is empty.
+/// Returns a percentile of the values, or zero if the slice is empty. `part` is a fraction, so 0.99 gives the 99th percentile.
 pub(crate) fn percentile(values: &[f64], part: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_unstable_by(f64::total_cmp);

@@ -34,7 +34,8 @@ impl Server {
         self.process.as_ref().map(ServerProcess::read_cpu_time).transpose()
     }
 
-    /// Adds the memory figure that `bytes` reads to the report, if the server's process ids were given.
+    /// Measures the server's memory with the function `bytes`, and adds the result to the report. Does nothing if the server's process ids
+    /// were not given.
     pub(crate) fn report_memory(
         &mut self,
         name: &str,

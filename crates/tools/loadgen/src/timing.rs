@@ -13,8 +13,8 @@ use crate::queries::{Query, ResponseSummary, TimeRangeMs};
 use crate::report::{Measurement, percentile};
 use crate::server::{Connection, Server};
 
-/// Runs a query once over the whole range, and then `runs` times over later ranges. Adds a figure to each server, and returns the summaries
-/// of the first answers.
+/// Runs a query once over `range`, and then `runs` more times with the range shifted forward. Adds the timings to the report of each
+/// server, and returns a summary of each server's first answer.
 pub(crate) async fn measure_query(
     query: &Query,
     range: TimeRangeMs,
@@ -30,8 +30,8 @@ pub(crate) async fn measure_query(
     timings.into_iter().zip(servers).map(|(timing, server)| timing.report(query, server)).collect()
 }
 
-/// Shifts a range forward by one profile interval per run. The shift wraps around at half of the range's length, so that the range still
-/// covers data.
+/// Shifts a query's time range forward by 15 s per run, which is the interval between a pod's profiles. The shift wraps around at half of
+/// the range's length, so that the range still covers data.
 fn moved((start, end): TimeRangeMs, run: usize) -> TimeRangeMs {
     let shift = run as i64 * (INTERVAL_NS / 1_000_000) % ((end - start) / 2).max(1);
     (start + shift, end + shift)

@@ -27,8 +27,8 @@ pub(crate) struct Route {
     parameters: BTreeMap<String, String>,
     /// Whether the parameters can also be sent as a form with `POST`.
     form: bool,
-    /// The request body, as a list of type names and media types like `returns`. A type is sent as JSON, unless its
-    /// name ends in `Form`.
+    /// The accepted request bodies, as a list of Rust type names and media types. A Rust type is sent as JSON, or as a form if its name
+    /// ends in `Form`. The field `returns` lists the responses in the same way.
     pub(crate) body: String,
     pub(crate) returns: String,
     /// The type of error responses. The default is `ServerError`.
@@ -91,7 +91,7 @@ impl Route {
             .and_then(|it| it["properties"].as_object())
             .with_context(|| format!("routes.yaml names the unknown query type {query}: add it to types.rs"))?;
         for name in if self.only.is_empty() { Vec::from_iter(all.keys()) } else { Vec::from_iter(&self.only) } {
-            fields.push((name.clone(), all.get(name).with_context(|| format!("{query} has no field {name}"))?.clone()));
+            fields.push((name.clone(), all.get(name).with_context(|| format!("routes.yaml lists the query parameter {name}, but the type {query} has no such field"))?.clone()));
         }
         Ok(fields)
     }

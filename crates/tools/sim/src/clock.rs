@@ -1,4 +1,5 @@
-//! The clock of a simulated process: the true simulated time plus the error of that process. Random numbers come from the seed.
+//! The clock of a simulated process. It shows the true simulated time plus an offset that simulates a wrong clock. It also provides the
+//! process's random numbers, which come from the simulation's seed.
 
 use std::fmt;
 use std::future::Future;

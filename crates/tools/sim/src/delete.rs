@@ -1,4 +1,4 @@
-//! The deletes of a simulation run: which frames each delete selects, and its progress according to the stored objects.
+//! The delete requests of a simulation run: which pushed profiles each one selects, and how far it has got according to the stored objects.
 
 use flamelake_compactor::DeleteRequest;
 use flamelake_model::TimestampMs;
@@ -24,7 +24,8 @@ impl Delete {
         world.objects.lock().has_delete_object(self.tenant, &self.tag(), name)
     }
 
-    /// Returns a unique text for the selector. It identifies the stored request, because the response with the delete's id can be lost.
+    /// Returns a unique text that is embedded in the delete's selector. The simulation finds the stored request by this text, because the
+    /// response with the delete's id can be lost.
     fn tag(&self) -> String {
         format!("delete-{}-", self.number)
     }

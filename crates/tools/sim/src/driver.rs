@@ -37,12 +37,12 @@ use crate::world::{Event, ProcessId, World, panic_text};
 
 /// After all faults are repaired, queries must succeed within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
-/// How long the final check waits after an operator's mistake. In this time, every process lists the catalog, and the sweeper deletes all
-/// files that it considers unused.
+/// How long the final check waits after a simulated operator mistake. In this time, every process lists the catalog, and garbage collection
+/// deletes all files that it considers unused. Any data loss then becomes visible.
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// The interval between two rounds of the final check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// `SWEEPING` and `RESTARTING` are extra phases of the final check, for runs with an operator's mistake.
+/// Extra phases of the final check after an operator's mistake: wait for garbage collection, and then restart every process.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
 /// Maximum number of events per run. A run with more is assumed to be in an endless loop, and fails.
@@ -134,10 +134,10 @@ impl Write for TraceWriter {
 struct Driver {
     world: Arc<World>,
     processes: Vec<Process>,
-    /// The most recently started process for each member name.
+    /// The most recently started process for each name in the cluster. A restarted process keeps its name.
     current: BTreeMap<String, ProcessId>,
     kinds: BTreeMap<String, ProcessKind>,
-    /// Members that are not restarted until all faults are repaired.
+    /// The names of the processes that are not restarted until all injected faults have ended.
     kept_down: BTreeSet<String>,
     /// The restart delay of each process that is shutting down cleanly.
     restart_delays: BTreeMap<ProcessId, Duration>,
@@ -570,7 +570,7 @@ impl Driver {
         let tenant = TenantId::parse(delete.tenant).expect("the simulated tenant names are valid");
         let request = delete.request(Layout(self.world.seed()));
         self.ledger.lock().record_delete(delete);
-        // Ignore the response, because the ledger reads the delete's progress from the object store.
+        // Ignore the response, which can be lost. The checks read the delete's progress from the object store instead.
         self.processes[process].spawn(async move { drop(compactor.create_delete(&tenant, &request).await) });
         self.world.wake(process);
     }
@@ -586,7 +586,7 @@ impl Driver {
             }
         }
         let mut kept_down = std::mem::take(&mut self.kept_down);
-        // Killed ingesters may stay down permanently, because their peers must recover their logs.
+        // A killed ingester may stay down permanently. That tests that the other ingesters recover its write-ahead log.
         let living = |driver: &Self| {
             driver
                 .kinds
@@ -643,7 +643,7 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
-        // A round does not count while a delete has no receipt, because deleted frames could still reappear after that round.
+        // The check cannot pass until every delete has stored its final receipt. Until then, deleted profiles could still reappear.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();
@@ -689,7 +689,7 @@ impl Driver {
     }
 }
 
-/// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies the frame in query results.
+/// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies this profile in query results.
 fn frame(layout: Layout, name: &str, number: u32, service: &str) -> Bytes {
     let frame = FrameBuilder::cpu(&layout.service(service, number))
         .folded(&format!("main;{name} 1"))

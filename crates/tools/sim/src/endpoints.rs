@@ -1,4 +1,4 @@
-//! The endpoints that a simulated process exposes to its peers and to the driver.
+//! The APIs that a simulated process exposes to the other processes and to the code that drives the simulation.
 
 use std::sync::Arc;
 
@@ -72,7 +72,8 @@ pub(crate) struct FrontEnd {
 }
 
 impl FrontEnd {
-    /// Queries a flame graph of all the tenant's data through the legacy route. A partial answer is returned as an error with status 200.
+    /// Queries a flame graph of all the tenant's data through the legacy HTTP route. If the answer is marked as incomplete, it is returned
+    /// as `Err` with status 200.
     pub(crate) async fn query(&self, tenant: &str) -> Result<Vec<u8>, (StatusCode, String)> {
         const PATH: &str = "/pyroscope/render?query=process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds%7B%7D\
                             &from=1795359590000&until=1795360200000&max-nodes=4096&format=json";
@@ -95,6 +96,6 @@ impl FrontEnd {
 pub(crate) enum ShutdownMode {
     /// The process commits all its data and leaves the ring.
     Leave,
-    /// The process stays a member of the ring, because it will restart.
+    /// The process stays registered in the ring (the list of cluster members), because it will restart.
     Pause,
 }

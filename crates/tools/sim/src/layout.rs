@@ -1,5 +1,5 @@
-//! The block layout of a simulation run: whether tenants are large enough for shards, which compactors merge them, and when catalogs may be
-//! upgraded to format 2.
+//! Decides how a simulation run organises its blocks. This covers whether tenants are split into shards (blocks with a part of the
+//! services), and which compactors merge them. It also covers when catalogs may be upgraded to format 2.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use crate::world::{EPOCH_NS, World};
 /// The member name of the second compactor, which only some runs have.
 pub(crate) const SECOND_COMPACTOR: &str = "c1";
 
-/// The layout settings of a run, derived from its seed. They use other moduli of the seed than the choice of releases does, so that all
-/// combinations occur.
+/// Decides how a simulation run organises its blocks. Each setting is the run's seed modulo a small number. The choice of releases uses
+/// other numbers, so that all combinations occur.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout(pub(crate) u64);
 
 impl Layout {
-    /// Whether the run creates shards. If so, compaction windows end during the run and have more services than one block may have, so the
-    /// number of shards grows with the tenant.
+    /// Whether the run splits tenants into shards (blocks with a part of the services). In such a run, a compaction's time window has more
+    /// services than one block may hold. The number of shards then grows with the tenant.
     pub(crate) fn has_shards(self) -> bool {
         self.0 % 5 < 3
     }
@@ -35,15 +35,15 @@ impl Layout {
         Duration::from_millis(if name == SECOND_COMPACTOR { self.0 / 5 % 4 * 60 } else { 0 })
     }
 
-    /// Returns the timestamp of a frame. In some runs, the timestamps span several compaction windows, regardless of when the frames are
-    /// pushed.
+    /// Returns the timestamp of the pushed profile with the number `frame`. In some runs, the timestamps span several compaction windows,
+    /// regardless of when the profiles are pushed.
     pub(crate) fn time_ns(self, frame: u32) -> i64 {
         let step_ms = if self.0 % 11 < 4 { 2000 } else { 1 };
         EPOCH_NS + i64::from(frame) * step_ms * 1_000_000
     }
 
-    /// Returns the service name for a frame. In runs with shards, each service is spread over seven names, to exceed the limit of services
-    /// per block.
+    /// Returns the service name for the pushed profile with the number `frame`. In runs that test sharding, each service is spread over
+    /// seven names, to exceed the limit of services per block.
     pub(crate) fn service(self, name: &str, frame: u32) -> String {
         if self.has_shards() { format!("{name}-{}", frame % 7) } else { name.to_owned() }
     }
@@ -81,8 +81,8 @@ pub(crate) fn common_format(
     }
 }
 
-/// The tenant ownership of a simulated compactor. With two compactors, either each owns one tenant and they share the merges, or both own
-/// all tenants and race.
+/// Decides which tenants a simulated compactor is responsible for. With two compactors, there are two modes. Either each owns one tenant
+/// and they share the merges, or both own all tenants and race.
 #[derive(Debug)]
 pub(crate) struct CompactorOwnership {
     seat: Option<CompactorPosition>,

@@ -1,4 +1,5 @@
-//! Records what was pushed and checks query results against it. This verifies the guarantees P1 to P4, P9 and P10.
+//! Records what was pushed, and checks query results against it. Acknowledged profiles must be visible, counted once, and seen only by
+//! their tenant (P1 to P4). Mistakes must not destroy rows (P9), and deleted rows must not return (P10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +8,11 @@ use serde::Deserialize;
 use crate::step::Delete;
 use crate::world::World;
 
-/// The state of every pushed frame, by tenant and frame name.
+/// The state of every pushed profile (called a frame here), by tenant and by the profile's unique name.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     frames: BTreeMap<String, BTreeMap<String, FrameState>>,
-    /// Each delete, with the names of the frames that it must remove.
+    /// Each delete request, with the names of the pushed profiles that it must remove.
     deletes: Vec<(Delete, Vec<String>)>,
     /// True after an operator's mistake. From then on, answers may lack rows for a while, but all rows must eventually reappear.
     pub(crate) has_mistake: bool,
@@ -25,28 +26,29 @@ pub(crate) struct Ledger {
 struct FrameState {
     number: u32,
     service: &'static str,
-    /// Whether a delete may remove the frame: the delete matches it, and had no fence yet when the frame was pushed.
+    /// Whether a delete may remove this profile. That is the case if the delete matches it and had not yet stored its fence when the
+    /// profile was pushed. The fence is the log position up to which a delete applies.
     may_be_deleted: bool,
-    /// At least one push of the frame was acknowledged.
+    /// At least one push of this profile was acknowledged.
     acknowledged: bool,
-    /// At least one answer contained the frame.
+    /// At least one query result contained this profile.
     seen: bool,
 }
 
-/// The prefix of failure messages about missing data after an operator's mistake. Such a failure fails the run only if it persists until
-/// the end.
+/// The prefix of failure messages about data that is missing after a simulated operator mistake. Data may be missing for a while after such
+/// a mistake. So the run fails only if the data is still missing at its end.
 pub(crate) const DATA_LOSS_PREFIX: &str = "P9";
 
-/// The frames that a query's answer must and must not contain, as of the time at which the query begins.
+/// The pushed profiles that a query's answer must and must not contain, as of the time at which the query begins.
 pub(crate) struct ExpectedFrames {
-    /// The frames that the answer must contain, because they were acknowledged or were in an earlier answer.
+    /// The profiles that the answer must contain, because they were acknowledged or were in an earlier answer.
     pub(crate) present: BTreeSet<String>,
-    /// The frames that the answer must not contain, because their delete has finished rewriting blocks.
+    /// The profiles that the answer must not contain, because their delete has finished rewriting blocks.
     absent: BTreeSet<String>,
 }
 
 impl Ledger {
-    /// Records that a frame is being pushed, and returns the frame's name.
+    /// Records that a profile is being pushed, and returns the unique name that identifies it in query results.
     pub(crate) fn record_push(&mut self, world: &World, tenant: &str, number: u32, service: &'static str) -> String {
         let mut matching = self.deletes.iter().filter(|(delete, _)| delete.matches(tenant, number, service));
         let may_be_deleted = matching.any(|(delete, _)| !delete.has_stored(world, "fence.json"));
@@ -67,10 +69,11 @@ impl Ledger {
         self.deletes.push((delete, acknowledged));
     }
 
-    /// Returns a delete that was stored and has no receipt.
+    /// Returns a delete request that was accepted, but has not stored its receipt (the record that it has finished).
     pub(crate) fn unfinished_delete(&self, world: &World) -> Option<Delete> {
         let mut stored = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "request.json"));
-        // After catalog damage, files without a `block.json` are kept for an operator. The receipt is then expected to wait for them.
+        // After catalog damage, block files without a `block.json` are kept for an operator to inspect. A delete cannot store its final
+        // receipt while they exist, so require only that it has rewritten its blocks.
         let may_wait = |delete: &Delete| self.has_mistake && world.objects.lock().has_unfinished_block(delete.tenant);
         let last_object = |delete: &Delete| if may_wait(delete) { "rewritten.json" } else { "receipt.json" };
         stored.find(|(delete, _)| !delete.has_stored(world, last_object(delete))).map(|(delete, _)| delete.clone())
@@ -87,10 +90,11 @@ impl Ledger {
         }
     }
 
-    /// Returns what a query starting now must find. With `include_seen`, this includes unacknowledged frames of earlier answers.
+    /// Returns the profiles that a query starting now must find. With `include_seen`, this includes unacknowledged profiles that earlier
+    /// answers contained.
     ///
-    /// An unacknowledged frame can disappear for a while. An ingester that answers for another serves every durable segment of that
-    /// ingester's log. The log's owner, if it is still alive, serves a segment only after it has acknowledged it.
+    /// Such a profile can disappear again for a while. If its ingester is unreachable, another ingester answers from that ingester's log,
+    /// and includes every durable segment. The original ingester includes a segment only after it has acknowledged it.
     pub(crate) fn expected(&self, world: &World, tenant: &str, include_seen: bool) -> ExpectedFrames {
         let frames = self.frames.get(tenant).into_iter().flatten();
         let is_owed = |state: &FrameState| state.acknowledged || (include_seen && state.seen);
@@ -119,7 +123,8 @@ impl Ledger {
             ));
         }
         for name in expected.absent.iter().filter(|name| found.contains_key(*name)) {
-            // Until a process notices that commits are lost, queries read an older version of the catalog.
+            // After a simulated mistake, deleted profiles may reappear for a while. Until a process notices that commits are lost, its
+            // queries read an older version of the catalog. The prefix P9 makes the failure count only if it persists.
             let prefix = if self.has_mistake { "P9, P10" } else { "P10" };
             wrong.push(format!("{prefix}: {name} of {tenant} was deleted but has reappeared"));
         }
@@ -147,13 +152,13 @@ struct Flamebearer {
     levels: Vec<Vec<i64>>,
 }
 
-/// Returns the self value of each function in a flame graph. Every frame contributes one leaf with the value 1.
+/// Returns the self value of each function in a flame graph. Every pushed profile contributes one leaf function with the value 1.
 fn self_values(answer: &[u8]) -> Result<BTreeMap<String, i64>, String> {
     let Document { flamebearer } = serde_json::from_slice(answer).map_err(|error| error.to_string())?;
     let mut self_values = BTreeMap::new();
     for bar in flamebearer.levels.iter().flat_map(|level| level.chunks(4)) {
         let &[_, _, own, name] = bar else {
-            return Err("a node of the flame graph does not have four numbers".to_owned());
+            return Err("the flame graph in the query response is malformed: a node does not have four numbers (offset, total, self and name)".to_owned());
         };
         if own != 0 {
             let name = usize::try_from(name).ok().and_then(|name| flamebearer.names.get(name));

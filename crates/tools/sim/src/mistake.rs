@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// The correct retention, which is longer than any run.
 pub(crate) const RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
-/// The retention grace period of the simulated compactors. It is longer than any process runs with a wrong retention or clock, even if the
-/// compactor is frozen in the meantime.
+/// How long the simulated compactors wait before they delete an expired block. No process keeps a wrong retention or a wrong clock for
+/// longer than this, even if it is frozen in the meantime.
 pub(crate) const RETENTION_GRACE: Duration = Duration::from_secs(400);
 /// How long a block must be missing from the catalog before its files are deleted. The time is short, so that it elapses within a run.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
@@ -13,8 +13,8 @@ pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 /// A mistake that a simulated operator makes.
 #[derive(Clone, Debug)]
 pub(crate) enum Mistake {
-    /// Damages the tenant's catalog. The oldest objects, a fraction `from` of them, stay intact. Each later object is deleted with
-    /// probability `chance`, or truncated if `cuts` is set.
+    /// Damages the tenant's catalog. `from` is the fraction of its objects that stay intact, starting with the oldest. Each later object is
+    /// damaged with the probability `chance`: truncated if `cuts` is set, and otherwise deleted.
     LoseCatalog { tenant: &'static str, from: f64, chance: f64, cuts: bool },
     /// Sets the retention of all tenants to one millisecond for the given duration.
     ShortenRetention(Duration),

@@ -130,8 +130,8 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
     }
 }
 
-/// Picks the duration of a freeze. Most freezes last about as long as a lease, but some exceed the delete delay and the time for which a
-/// log's end marker is kept.
+/// Picks how long a process is frozen. Most freezes last about as long as its etcd lease. Some last longer than the files of removed blocks
+/// and the end markers of logs are kept.
 fn sleep_time(rng: &mut StdRng) -> Duration {
     match rng.random_range(0..10) {
         0..4 => seconds(rng, 0.1, 4.0),

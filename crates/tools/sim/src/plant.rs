@@ -36,11 +36,12 @@ pub enum PlantedBug {
     IgnoreWatermarks,
     /// Reading another ingester's log misses the newest segment, unless the log has been sealed.
     OpenLogLags,
-    /// The sweeper deletes every unlisted block whose id is older than the grace period, as it did in release 0.1.1.
+    /// Garbage collection deletes every block that the catalog does not list and whose id is older than the grace period, as in release
+    /// 0.1.1.
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
-    /// The commit that should open a mark does not contain it.
+    /// An ingester's commit omits the `OpenMark`, the catalog entry which says that its log holds unflushed rows of the tenant.
     MissingMark,
 }
 
@@ -60,7 +61,7 @@ impl PlantedBug {
         if self == Self::RetentionWithoutGrace { Duration::ZERO } else { RETENTION_GRACE }
     }
 
-    /// Runs the faulty sweeper next to the compactor, if that bug is planted. Never returns.
+    /// Runs a faulty garbage collector next to the compactor, if the bug [`Self::SweepByAge`] is injected. Never returns.
     pub(crate) async fn sweep(self, bucket: Bucket, catalog: Arc<CatalogStore>, clock: SharedClock) {
         if self != Self::SweepByAge {
             return std::future::pending().await;

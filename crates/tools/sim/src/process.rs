@@ -11,11 +11,11 @@ use tokio::sync::oneshot;
 use crate::clock::ProcessClock;
 use crate::endpoints::{Endpoints, ShutdownMode};
 
-/// One incarnation of a member. A restart creates a new `Process`.
+/// One run of a simulated server, from its start until it exits or is killed. A restart creates a new `Process`.
 pub(crate) struct Process {
-    /// The member name, which several incarnations can share.
+    /// The server's name in the cluster, which stays the same across restarts.
     pub(crate) name: String,
-    /// The network address, which is unique to this incarnation.
+    /// The network address. Each restart gets a new one.
     pub(crate) address: String,
     pub(crate) is_frozen: bool,
     pub(crate) endpoints: Endpoints,

@@ -1,5 +1,5 @@
-//! Simulates a cluster that mixes the current release with release 0.1.1. In the old release, ingesters open no catalog marks, queriers
-//! query all ingesters, and distributors spread every tenant over all ingesters.
+//! Simulates a cluster that mixes the current release with release 0.1.1. In the old release, ingesters do not record in the catalog which
+//! tenants they hold rows of. Its queriers therefore query all ingesters, and its distributors spread every tenant over all ingesters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,15 +24,15 @@ pub(crate) enum Release {
 }
 
 impl Release {
-    /// Chooses the release for a starting process. Every second run mixes both releases, until a catalog has format 2. No member can be
-    /// rolled back after that.
+    /// Chooses the release for a starting process. Every second simulation run mixes both releases, but only until a catalog has format 2.
+    /// No process can go back to the old release after that.
     pub(crate) fn choose(world: &World) -> Self {
         let is_old = world.seed().is_multiple_of(2) && world.draw(|rng| rng.random_bool(OLD_CHANCE));
         if is_old && !world.objects.lock().written.has_format_2 { Self::WithoutMarks } else { Self::Current }
     }
 
-    /// Returns the distributor's configuration. In a third of the runs, the rate per shard is so low that tenants spread to more ingesters
-    /// and shrink again.
+    /// Returns the distributor's configuration. In a third of the runs, the push rate that one ingester should take from a tenant is very
+    /// low. The number of ingesters per tenant then grows and shrinks during the run.
     pub(crate) fn distributor_config(self, world: &World) -> DistributorConfig {
         let default = DistributorConfig::default();
         let tenant_rate_per_shard = match self {

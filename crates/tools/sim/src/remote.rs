@@ -20,10 +20,11 @@ use crate::world::{Event, ProcessId, World};
 
 /// The timeout of a call to another process.
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// How long a member waits to reach the caller's ring epoch before it reports its own. The server waits in the same way.
+/// How long a process waits until its view of the ring (the list of cluster members) is as new as the caller's. It then reports the version
+/// (the epoch) that it has. The real server waits in the same way.
 const NOTE_WITHIN: Duration = Duration::from_secs(1);
 
-/// The [`Remote`] of one process, which replaces gRPC. Cheap to clone.
+/// The simulated implementation of [`Remote`], through which one process calls the others in place of gRPC. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct SimRemote {
     pub(crate) world: Arc<World>,
@@ -53,7 +54,7 @@ impl Remote for SimRemote {
     async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
         let noted = move |service: PeerApis| async move {
             let Some((ring, clock)) = service.ring else {
-                return Err(StatusError::unavailable("the process is still starting"));
+                return Err(StatusError::unavailable("the called process is still starting: try again"));
             };
             tokio::select! {
                 biased;
@@ -67,7 +68,7 @@ impl Remote for SimRemote {
 
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
         let view = |service: PeerApis| async move {
-            let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("the process is still starting"))?;
+            let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("the called process is still starting: try again"))?;
             Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
@@ -145,7 +146,7 @@ impl RemoteIngester {
         let handle = |service: PeerApis| async move {
             match service.ingester {
                 Some(ingester) => handle(ingester).await,
-                None => Err(StatusError::unavailable("the process is still starting")),
+                None => Err(StatusError::unavailable("the called process is still starting: try again")),
             }
         };
         self.remote.call(what, &self.to, &self.address, handle).await
@@ -168,7 +169,7 @@ impl IngesterQueryApi for RemoteIngester {
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
-            return Err(StatusError::unimplemented("no such method"));
+            return Err(StatusError::unimplemented("the simulated older release does not support this call"));
         }
         let name = missing.to_owned();
         let call = self.call("query for another", |ingester| async move { ingester.query_for(&name, request).await });

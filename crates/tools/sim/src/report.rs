@@ -21,35 +21,35 @@ pub struct Report {
     pub events: u64,
     /// The duration of the run in simulated time.
     pub took: Duration,
-    /// The number of frames that were acknowledged.
+    /// The number of pushed profiles that were acknowledged.
     pub acknowledged: u64,
-    /// The number of frames whose push failed or had an unknown outcome.
+    /// The number of profiles whose push failed or had an unknown outcome.
     pub refused: u64,
     /// The number of queries that succeeded.
     pub answered: u64,
     /// The number of queries that failed.
     pub unanswered: u64,
-    /// The number of partial answers that one ingester served from the log of an unreachable ingester.
+    /// How often an ingester answered a query in place of an unreachable ingester, by reading that ingester's write-ahead log.
     pub stand_in_answers: u64,
     /// Counts of the catalog commits of the run, by kind.
     pub written: CommitCounts,
 }
 
-/// Counts of the catalog commits that the object store has accepted, by kind. They show that runs reach the states that they are meant to
-/// test.
+/// Counts of the catalog commits that the object store has accepted, by kind. Tests use them to check that the simulation really exercises
+/// upgrades, splits, deletes and repairs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CommitCounts {
     /// Whether any commit had format 2.
     pub has_format_2: bool,
     /// The number of commits that upgraded a catalog from format 1.
     pub upgrades: u64,
-    /// The number of commits that split blocks into shards.
+    /// The number of commits that split blocks into shards (blocks that each hold a part of the services).
     pub splits: u64,
-    /// The number of splits whose source blocks were already shards, because the tenant has grown.
+    /// The number of commits that split existing shards into smaller ones, because the tenant has grown.
     pub further_splits: u64,
     /// The number of commits in which a delete replaced a block.
     pub rewrites: u64,
-    /// The number of catalog repairs, counted by the seal that each repair writes first.
+    /// The number of catalog repairs. It is counted by the marker object (the seal) that each repair writes first.
     pub repairs: u64,
 }
 

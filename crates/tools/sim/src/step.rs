@@ -13,11 +13,11 @@ pub(crate) enum ProcessKind {
     Compactor,
 }
 
-/// One scheduled action of a run. Steps refer to processes by member name.
+/// One scheduled action of a simulation run. Processes are identified by their name in the cluster.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Start(String, ProcessKind),
-    /// Pushes frames, each given by its number and its service.
+    /// Pushes profiles, each given by its number and its service name.
     Push {
         front: String,
         tenant: &'static str,
@@ -115,7 +115,7 @@ pub(crate) enum EtcdFault {
     CutWatches,
 }
 
-/// A simulated delete request, which selects frames by service and time.
+/// A simulated delete request, which selects pushed profiles by service and time.
 #[derive(Clone, Debug)]
 pub(crate) struct Delete {
     /// A number that identifies the delete within its run.
@@ -123,6 +123,6 @@ pub(crate) struct Delete {
     pub(crate) tenant: &'static str,
     /// The prefix of the service names to delete. An empty prefix selects all services.
     pub(crate) service: &'static str,
-    /// The delete's time range, given as the numbers of the first and the last frame.
+    /// The delete's time range. It runs from the timestamp of the first to that of the last of these numbered profiles.
     pub(crate) frames: RangeInclusive<u32>,
 }

@@ -35,7 +35,8 @@ use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
 use crate::world::{ProcessId, World};
 
-/// How long the end marker of a sealed log is kept. A run lasts longer than this, and clock errors stay below a quarter of it.
+/// How long the end marker of a write-ahead log is kept (`log.tombstone-keep`). A run lasts longer than this, and clock errors stay below a
+/// quarter of it.
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
 /// How long the files of a removed block are kept. A run lasts longer than this, and clock errors stay below a quarter of it.
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
@@ -139,7 +140,7 @@ impl ProcessContext {
         self.endpoints.set_service(PeerApis { ingester, ring });
     }
 
-    /// Runs an ingester until it is stopped or superseded.
+    /// Runs an ingester until it is stopped, or until another process takes over its name.
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut lifecycle = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
@@ -210,8 +211,8 @@ impl ProcessContext {
 
     /// Runs a compactor, which merges blocks and sweeps the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        // The compactor's tenants are fixed, so it does not join the ring. It only reads the ring, to find the ingesters and the releases
-        // of the members.
+        // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
+        // members). It only reads the ring, to find the ingesters and the release of each member.
         let cluster = self.cluster(&[Role::Compactor]).await?;
         let ring = cluster.handle();
         let layout = Layout(self.world.seed());

@@ -27,7 +27,7 @@ use crate::step::{Step, StoreFaultRates};
 /// The start time of every simulation, 2026-11-22T15:00:00Z.
 pub(crate) const EPOCH_NS: i64 = 1_795_359_600_000_000_000;
 
-/// Identifies one incarnation of a member. Ids are never reused.
+/// Identifies one run of a simulated server. A restart gets a new id, and ids are never reused.
 pub(crate) type ProcessId = usize;
 
 /// The name of the object store as an endpoint of network links.
@@ -120,19 +120,20 @@ impl World {
         self.seed
     }
 
-    /// Returns true if the member simulates an older version, in which ingesters cannot answer queries for each other.
+    /// Returns true if the process `name` simulates an older release, in which an ingester cannot answer queries in place of an unreachable
+    /// one.
     pub(crate) fn is_old_version(&self, name: &str) -> bool {
         let sum: u64 = name.bytes().map(u64::from).sum();
         (self.seed / 2 + sum).is_multiple_of(6)
     }
 
-    /// Records that the ingester `who` has answered for the ingester `missing`.
+    /// Records that the ingester `who` has answered a query in place of the unreachable ingester `missing`.
     pub(crate) fn record_stand_in_answer(&self, who: &str, missing: &str) {
         self.trace(who, || format!("has answered for {missing}"));
         self.stand_in_answers.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns how often an ingester has answered for another one.
+    /// Returns how often an ingester has answered a query in place of an unreachable one.
     pub(crate) fn stand_in_answers(&self) -> u64 {
         self.stand_in_answers.load(Ordering::Relaxed)
     }
@@ -184,7 +185,7 @@ impl World {
         self.state.lock().all_woken = true;
     }
 
-    /// Returns the marked processes and clears the marks. `None` means all processes.
+    /// Returns the processes that were woken since the last call, and so may have tasks ready to run. `None` means all processes.
     pub(crate) fn take_woken(&self) -> Option<BTreeSet<ProcessId>> {
         let mut state = self.state.lock();
         let woken = std::mem::take(&mut state.woken);

@@ -23,12 +23,12 @@ pub struct CertificateFiles {
 }
 
 impl Authority {
-    /// Creates a CA. If `openssl` is not installed, reports a skip and returns `None`.
+    /// Creates a certificate authority. If `openssl` is not installed, reports the test as skipped and returns `None`.
     ///
     /// # Panics
     /// If `openssl` fails.
-    pub fn new(who: &str) -> Option<Self> {
-        let openssl = tools::program(who, "openssl", &["version"])?;
+    pub fn new(test_name: &str) -> Option<Self> {
+        let openssl = tools::program(test_name, "openssl", &["version"])?;
         let folder = tempfile::Builder::new().prefix("flamelake-ca-").tempdir().expect("make a folder");
         let authority = Self { openssl, folder };
         authority.make("ca", "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign", &[]);

@@ -81,7 +81,7 @@ impl FakeClock {
 }
 
 impl Default for FakeClock {
-    /// Starts at 2026-11-22T15:00:00Z, the time of the golden data.
+    /// Starts at 2026-11-22T15:00:00Z, the time that the expected outputs of tests (the golden files) use.
     fn default() -> Self {
         Self::at_unix_nanos(1_795_359_600_000_000_000)
     }

@@ -42,29 +42,29 @@ impl Etcd {
     ///
     /// # Panics
     /// If etcd is installed but does not start.
-    pub fn start(who: &str) -> Option<Self> {
-        Self::start_several(who, 1)?.pop()
+    pub fn start(test_name: &str) -> Option<Self> {
+        Self::start_several(test_name, 1)?.pop()
     }
 
     /// Like [`start`](Self::start), with mutual TLS. Clients must trust `authority` and present a certificate that it issued.
     ///
     /// # Panics
     /// If etcd is installed but does not start.
-    pub fn start_with_tls(who: &str, authority: &Authority) -> Option<Self> {
+    pub fn start_with_tls(test_name: &str, authority: &Authority) -> Option<Self> {
         let tls = || Some(Tls { authority: authority.certificate(), own: authority.issue("etcd") });
-        Self::start_as(who, 1, tls)?.pop()
+        Self::start_as(test_name, 1, tls)?.pop()
     }
 
     /// Like [`start`](Self::start), but starts a cluster of `count` members and waits until all of them are healthy.
     ///
     /// # Panics
     /// If etcd is installed but does not start.
-    pub fn start_several(who: &str, count: usize) -> Option<Vec<Self>> {
-        Self::start_as(who, count, || None)
+    pub fn start_several(test_name: &str, count: usize) -> Option<Vec<Self>> {
+        Self::start_as(test_name, count, || None)
     }
 
-    fn start_as(who: &str, count: usize, tls: impl Fn() -> Option<Tls>) -> Option<Vec<Self>> {
-        let binary = tools::program(who, "etcd", &["--version"])?;
+    fn start_as(test_name: &str, count: usize, tls: impl Fn() -> Option<Tls>) -> Option<Vec<Self>> {
+        let binary = tools::program(test_name, "etcd", &["--version"])?;
         let peer_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let member = |(at, port): (usize, &u16)| format!("n{at}=http://127.0.0.1:{port}");
         let members: Vec<String> = peer_ports.iter().enumerate().map(member).collect();
@@ -173,8 +173,8 @@ impl Etcd {
         let log = std::fs::File::options().create(true).append(true).open(self.log()).expect("open the log");
         let child = Command::new(&self.binary)
             .arg(format!("--name={}", self.name))
-            // A machine that is busy with tests cannot sustain a 50 ms heartbeat. Leases of 2 s require an election
-            // timeout of at most 1 s.
+            // Use a heartbeat of 100 ms, because a machine that is busy with tests cannot sustain 50 ms. The election timeout must stay at
+            // or below 1 s, or etcd would not grant leases of 2 s.
             .args(["--log-level=warn", "--unsafe-no-fsync", "--heartbeat-interval=100"])
             .args(["--election-timeout=1000", "--auto-tls=false"])
             .arg(format!("--data-dir={}", self.data().display()))

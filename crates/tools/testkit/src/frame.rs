@@ -1,4 +1,5 @@
-//! Builds valid profile frames directly from folded stacks, without going through pprof.
+//! Builds valid profile frames (the form in which distributors send a profile to ingesters) from folded stacks, without going through
+//! pprof.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,7 +7,8 @@ use flamelake_model::ProfileId;
 use flamelake_model::label_name;
 use flamelake_pprof::frame::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
 
-/// Builds a profile frame for one service. Each call of [`group`](Self::group) starts a new group of samples.
+/// Builds a profile frame (the form in which distributors send a profile to ingesters) for one service. Each call of [`group`](Self::group)
+/// starts a new group of samples with its own labels.
 #[derive(Clone, Debug)]
 pub struct FrameBuilder {
     service: String,
@@ -35,8 +37,8 @@ struct Sample {
 }
 
 impl FrameBuilder {
-    /// Starts a frame for `service` whose `__name__` is `name`. Its only sample type and its period type are `cpu:nanoseconds`, and its id
-    /// and time are zero.
+    /// Starts a profile of `service` whose label `__name__` is `name`. Its only sample type and its period type are `cpu:nanoseconds`, and
+    /// its id and time are zero.
     pub fn new(service: &str, name: &str) -> Self {
         let own = |(a, b): (&str, &str)| (a.to_owned(), b.to_owned());
         Self {
@@ -52,7 +54,7 @@ impl FrameBuilder {
         }
     }
 
-    /// Starts a `process_cpu` frame for `service`.
+    /// Starts a `process_cpu` profile of `service`.
     pub fn cpu(service: &str) -> Self {
         Self::new(service, "process_cpu")
     }
@@ -93,7 +95,8 @@ impl FrameBuilder {
         self
     }
 
-    /// Starts a series with these labels. The labels for service, name and period are added automatically.
+    /// Starts a new group of samples, which form one series with these labels. The labels for the service, the profile name and the period
+    /// are added automatically.
     pub fn group(mut self, labels: &[(&str, &str)]) -> Self {
         let labels = labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect();
         self.groups.push(GroupSpec { labels, samples: Vec::new() });

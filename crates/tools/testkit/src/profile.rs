@@ -31,7 +31,7 @@ impl SampleExtras {
         self
     }
 
-    /// Adds a numeric label. Normalisation drops such labels, but they count towards the limits.
+    /// Adds a numeric label. The server drops such labels at ingestion, but they count towards its limits.
     pub fn number(&mut self, key: &str, value: i64) -> &mut Self {
         self.labels.push(SampleLabel::Number(key.to_owned(), value));
         self
@@ -153,8 +153,8 @@ impl ProfileBuilder {
         self
     }
 
-    /// Adds a mapping, which the locations added from now on belong to. A profile without any gets a symbolised mapping that has no file
-    /// name.
+    /// Adds a mapping (a loaded binary). Locations that are added from now on belong to it. If this is never called, the profile gets one
+    /// mapping that has no file name and is marked as symbolised.
     pub fn mapping(mut self, file: &str, build_id: &str, start: u64, limit: u64, has_functions: bool) -> Self {
         let file = self.string(file);
         let build_id = self.string(build_id);

@@ -35,20 +35,20 @@ impl S3Server {
     ///
     /// # Errors
     /// If versitygw is installed but does not start.
-    pub fn start(who: &str, folder: &Path) -> io::Result<Option<Self>> {
-        Self::start_as(who, folder, None)
+    pub fn start(test_name: &str, folder: &Path) -> io::Result<Option<Self>> {
+        Self::start_as(test_name, folder, None)
     }
 
     /// Like [`start`](Self::start), but serves TLS with a certificate issued by `authority`.
     ///
     /// # Errors
     /// If versitygw is installed but does not start.
-    pub fn start_with_tls(who: &str, folder: &Path, authority: &Authority) -> io::Result<Option<Self>> {
-        Self::start_as(who, folder, Some(authority.issue("s3")))
+    pub fn start_with_tls(test_name: &str, folder: &Path, authority: &Authority) -> io::Result<Option<Self>> {
+        Self::start_as(test_name, folder, Some(authority.issue("s3")))
     }
 
-    fn start_as(who: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
-        let Some(program) = tools::program(who, "versitygw", &["--version"]) else { return Ok(None) };
+    fn start_as(test_name: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
+        let Some(program) = tools::program(test_name, "versitygw", &["--version"]) else { return Ok(None) };
         std::fs::create_dir_all(folder.join("objects").join(BUCKET))?;
         for _ in 0..STARTS_MAX {
             let port = free_port();
@@ -72,8 +72,8 @@ impl S3Server {
             .args(["--access", ACCESS_KEY, "--secret", SECRET_KEY, "--quiet"])
             .args(["--port", &self.endpoint()])
             .args(tls)
-            // Metadata is kept in extended attributes. With `--sidecar`, a kill during a create leaves a key that can be neither created
-            // nor read.
+            // Let the server keep object metadata in extended attributes, and do not pass `--sidecar`. With that flag, killing the server
+            // during a create leaves a key that can be neither created nor read.
             .arg("posix")
             .arg(self.folder.join("objects"))
             .stdin(Stdio::null())

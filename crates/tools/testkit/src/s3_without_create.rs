@@ -74,8 +74,8 @@ fn read_head(client: &mut TcpStream) -> io::Result<(String, Vec<u8>)> {
     }
 }
 
-/// Rewrites a request head without `If-None-Match`. It adds `Connection: close`, because a second request on the
-/// connection would pass through unchanged.
+/// Rewrites the request line and headers of an HTTP request, leaving out `If-None-Match`. It adds `Connection: close`, because a second
+/// request on the connection would pass through unchanged.
 fn without_condition(head: &str) -> String {
     let mut lines = head.trim_end().split("\r\n");
     let request = lines.next().unwrap_or_default();
@@ -93,8 +93,8 @@ fn without_condition(head: &str) -> String {
     out + "\r\n"
 }
 
-/// Computes the AWS Signature Version 4 of the request without its condition. The query string is not canonicalised, because a put has
-/// none.
+/// Computes the AWS Signature Version 4 of the request without its `If-None-Match` header. The query string is not canonicalised, because a
+/// put has none.
 fn sign(request: &str, headers: &[(String, String)], authorization: &str) -> String {
     let field = |name: &str| {
         let from = authorization.find(name).map_or(0, |at| at + name.len());

@@ -3,27 +3,27 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// Returns the seed of this run and prints it, prefixed with the test name `who`. The seed is `FLAMELAKE_SEED`, or 1 by
+/// Returns the seed of this run and prints it, prefixed with `test_name`. The seed is `FLAMELAKE_SEED`, or 1 by
 /// default, so that normal runs are deterministic.
 ///
 /// # Panics
 /// If the variable is not a number.
 #[expect(clippy::print_stderr, reason = "a failing test shows its seed by what it printed")]
-pub fn seed(who: &str) -> u64 {
+pub fn seed(test_name: &str) -> u64 {
     let seed = match std::env::var("FLAMELAKE_SEED") {
         Ok(text) => text.trim().parse().expect("FLAMELAKE_SEED is a number"),
         Err(_) => 1,
     };
-    eprintln!("{who}: FLAMELAKE_SEED={seed}");
+    eprintln!("{test_name}: FLAMELAKE_SEED={seed}");
     seed
 }
 
 /// Returns a random number generator initialised with [`seed`].
-pub fn seeded_rng(who: &str) -> StdRng {
-    StdRng::seed_from_u64(seed(who))
+pub fn seeded_rng(test_name: &str) -> StdRng {
+    StdRng::seed_from_u64(seed(test_name))
 }
 
-/// Returns how many seeded rounds a long test runs: `short` in `make test`, and `full` in `make test-release`.
-pub fn rounds(short: u64, full: u64) -> u64 {
-    if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { full } else { short }
+/// Returns how many iterations a long randomised test runs: `quick_count` in `make test`, and `release_count` in `make test-release`.
+pub fn rounds(quick_count: u64, release_count: u64) -> u64 {
+    if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { release_count } else { quick_count }
 }

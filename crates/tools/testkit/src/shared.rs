@@ -5,32 +5,32 @@ use std::path::PathBuf;
 use crate::skips::{SkipKind, skip};
 
 /// Returns the folder `../shared` next to the workspace, or the one that `FLAMELAKE_SHARED` names. If it is absent,
-/// reports the test `who` as skipped.
-pub fn shared_dir(who: &str) -> Option<PathBuf> {
+/// reports the test `test_name` as skipped.
+pub fn shared_dir(test_name: &str) -> Option<PathBuf> {
     let dir = std::env::var_os("FLAMELAKE_SHARED").map_or_else(default_shared_dir, PathBuf::from);
     if dir.is_dir() {
         return Some(dir);
     }
-    skip(who, SkipKind::SharedData, "there is no folder ../shared (FLAMELAKE_SHARED names another one)");
+    skip(test_name, SkipKind::SharedData, "there is no folder ../shared (FLAMELAKE_SHARED names another one)");
     None
 }
 
 /// Returns the path of a file or folder in the shared folder, such as `field/files`. If it is absent, reports the test
-/// `who` as skipped.
-pub fn shared_path(who: &str, path: &str) -> Option<PathBuf> {
-    let found = shared_dir(who)?.join(path);
+/// `test_name` as skipped.
+pub fn shared_path(test_name: &str, path: &str) -> Option<PathBuf> {
+    let found = shared_dir(test_name)?.join(path);
     if found.exists() {
         return Some(found);
     }
-    skip(who, SkipKind::SharedData, format!("the shared folder has no {path}"));
+    skip(test_name, SkipKind::SharedData, format!("the shared folder has no {path}"));
     None
 }
 
 /// Reads a file in the shared folder, such as `corpus/pprof/go-cpu-small.pb.gz`. If it cannot be read, reports the test
-/// `who` as skipped.
-pub fn shared_file(who: &str, path: &str) -> Option<Vec<u8>> {
-    let bytes = std::fs::read(shared_path(who, path)?);
-    bytes.inspect_err(|error| skip(who, SkipKind::SharedData, format!("cannot read {path}: {error}"))).ok()
+/// `test_name` as skipped.
+pub fn shared_file(test_name: &str, path: &str) -> Option<Vec<u8>> {
+    let bytes = std::fs::read(shared_path(test_name, path)?);
+    bytes.inspect_err(|error| skip(test_name, SkipKind::SharedData, format!("cannot read {path}: {error}"))).ok()
 }
 
 fn default_shared_dir() -> PathBuf {

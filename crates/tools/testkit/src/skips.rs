@@ -31,19 +31,19 @@ impl SkipKind {
     }
 }
 
-/// Reports that the test `who` skips all or part of its work. The caller then returns or continues with the next part.
+/// Reports that the test `test_name` skips all or part of its work. The caller then returns or continues with the next part.
 ///
 /// The summary groups tests by the first line of `reason`, so put details such as compiler output on further lines.
 ///
 /// # Panics
 /// If `kind` is [`SkipKind::Tool`] and `CI=true`, or if the file of skips cannot be written.
-pub fn skip(who: &str, kind: SkipKind, reason: impl Display) {
+pub fn skip(test_name: &str, kind: SkipKind, reason: impl Display) {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    // Prefer the test name from nextest. Helper functions pass the same `who` for several tests, so the summary would
+    // Prefer the test name from nextest. Helper functions pass the same `test_name` for several tests, so the summary would
     // count too few.
     let test = match (variable("NEXTEST_BINARY_ID"), variable("NEXTEST_TEST_NAME")) {
         (Some(binary), Some(test)) => format!("{binary} {test}"),
-        _ => who.to_owned(),
+        _ => test_name.to_owned(),
     };
     let is_ci = variable("CI").is_some_and(|value| value == "true");
     Reporter { file: variable("FLAMELAKE_SKIPS").map(PathBuf::from), is_ci }.report(&test, kind, &reason.to_string());

@@ -25,17 +25,18 @@ pub enum StoreKind {
 #[derive(Debug)]
 pub struct Store {
     launcher: Child,
-    /// The server flags for connecting to the store, separated by tabs.
+    /// The Flamelake command-line flags for connecting to the store, separated by tabs.
     flags: String,
 }
 
 impl Store {
-    /// Starts a store and waits until its bucket exists. If the store is not installed, reports a skip and returns `None`.
+    /// Starts an object store and waits until its bucket exists. If the store is not installed, reports the test as skipped and returns
+    /// `None`.
     ///
     /// # Panics
-    /// If the store is installed but does not start, or if the skip counts as a failure.
-    pub fn start(who: &str, kind: StoreKind) -> Option<Self> {
-        let python = tools::program(who, "python3", &["--version"])?;
+    /// If the store is installed but does not start. Also if it is missing in CI, where a missing tool fails the test.
+    pub fn start(test_name: &str, kind: StoreKind) -> Option<Self> {
+        let python = tools::program(test_name, "python3", &["--version"])?;
         let name = match kind {
             StoreKind::Minio => "minio",
             StoreKind::MinioVersioned => "minio-versioned",
@@ -43,12 +44,12 @@ impl Store {
             StoreKind::Azurite => "azurite",
             StoreKind::GcsMock => "gcs-mock",
         };
-        if !tools::has_real_clock(who) {
+        if !tools::has_real_clock(test_name) {
             return None;
         }
         let library = package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
         let launcher = Command::new(python)
-            .args(["-m", "stores", name, who])
+            .args(["-m", "stores", name, test_name])
             .env("PYTHONPATH", library.expect("find scripts/lib"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::skips::{SkipKind, skip};
 
-/// The programs that `scripts/lib/install-tools.sh test` installs, each with the installer that the script needs for it.
+/// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the tool that the script uses to install it.
 const INSTALLED_PROGRAMS: [(&str, &str); 9] = [
     ("curl", "apt-get"),
     ("dwz", "apt-get"),
@@ -24,21 +24,22 @@ const INSTALLED_PROGRAMS: [(&str, &str); 9] = [
 /// Finds a Python that can import `module`, or reports a skip. `scripts/lib/install-tools.sh test` must install that module.
 ///
 /// The candidates are `FLAMELAKE_PYTHON`, the Python of the tools' virtual environment (`FLAMELAKE_VENV`), and `python3`.
-pub fn python_with(who: &str, module: &str) -> Option<PathBuf> {
+pub fn python_with(test_name: &str, module: &str) -> Option<PathBuf> {
     let named = std::env::var_os("FLAMELAKE_PYTHON").map(PathBuf::from);
     let venv = cache("FLAMELAKE_VENV", "venv").map(|venv| venv.join("bin/python"));
     let import = format!("import {module}");
     let found =
         [named, venv, Some("python3".into())].into_iter().flatten().find(|python| succeeds(python, &["-c", &import]));
     if found.is_none() {
-        skip_not_installed(who, "python3", format!("the Python module {module} is not installed"));
+        skip_not_installed(test_name, "python3", format!("the Python module {module} is not installed"));
     }
     found
 }
 
-/// Finds a program that succeeds with the arguments `probe`, in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, or reports a skip.
-pub fn program(who: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
-    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock(who) {
+/// Finds the program `name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments `probe`.
+/// If it is not found, reports the test as skipped.
+pub fn program(test_name: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock(test_name) {
         return None;
     }
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(name));
@@ -46,21 +47,21 @@ pub fn program(who: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
     if found.is_none() {
         let reason = format!("{name} is not installed");
         match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == name) {
-            Some((_, installer)) => skip_not_installed(who, installer, reason),
-            None => skip(who, SkipKind::Machine, reason),
+            Some((_, installer)) => skip_not_installed(test_name, installer, reason),
+            None => skip(test_name, SkipKind::Machine, reason),
         }
     }
     found
 }
 
 /// Finds libfaketime, which shifts the clock of a process that preloads it, or reports a skip.
-pub fn faketime(who: &str) -> Option<String> {
+pub fn faketime(test_name: &str) -> Option<String> {
     const NAME: &str = "libfaketimeMT.so.1";
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(NAME));
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);
     let found = [tool, Some(system)].into_iter().flatten().find(|library| library.is_file());
     if found.is_none() {
-        skip_not_installed(who, "apt-get", "libfaketime is not installed");
+        skip_not_installed(test_name, "apt-get", "libfaketime is not installed");
     }
     found?.to_str().map(str::to_owned)
 }
@@ -75,23 +76,24 @@ pub fn clock_shift_s() -> i64 {
 ///
 /// Some tests cannot run with a shifted clock. Go programs and file timestamps keep the real time, and Chromium, rustc
 /// and Python's `sleep` stall or fail. A few minutes do no harm, but S3 rejects signatures that are 15 minutes off.
-pub fn has_real_clock(who: &str) -> bool {
+pub fn has_real_clock(test_name: &str) -> bool {
     let is_real = clock_shift_s().abs() <= 600;
     if !is_real {
-        skip(who, SkipKind::Machine, "the clock is shifted, and a part of the test cannot follow it");
+        skip(test_name, SkipKind::Machine, "the clock is shifted, and a part of the test cannot follow it");
     }
     is_real
 }
 
-/// Reports a skip because something is missing that `make test` installs or builds with the program `installer`, such as `npm`.
+/// Reports a test as skipped because a tool is missing that `make test` should install or build. `installer` is the program that `make
+/// test` uses for that, such as `npm`.
 ///
 /// If the installer is on `PATH`, the installation should have worked, so the kind is [`SkipKind::Tool`]. Otherwise it is
 /// [`SkipKind::Machine`].
-pub fn skip_not_installed(who: &str, installer: &str, reason: impl Display) {
+pub fn skip_not_installed(test_name: &str, installer: &str, reason: impl Display) {
     if is_on_path(installer) {
-        skip(who, SkipKind::Tool, reason);
+        skip(test_name, SkipKind::Tool, reason);
     } else {
-        skip(who, SkipKind::Machine, format!("no {installer}, so {reason}"));
+        skip(test_name, SkipKind::Machine, format!("no {installer}, so {reason}"));
     }
 }
 

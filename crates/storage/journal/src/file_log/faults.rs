@@ -34,7 +34,7 @@ impl FileFaults {
             return Ok(());
         }
         plan.syncs -= 1;
-        Err(io::Error::other("sync failed on purpose"))
+        Err(io::Error::other("the sync of a log file failed, because a test injected this fault"))
     }
 
     pub(super) fn before_write(&self) -> io::Result<()> {

@@ -40,7 +40,8 @@ pub(super) fn folders(path: &Path) -> Result<Vec<String>, JournalError> {
     entries(path, |entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
 }
 
-/// Returns the files of an epoch with their first segment numbers, ascending. A missing folder counts as empty.
+/// Returns the files in the folder of one log, each with the number of its first segment, in ascending order. A missing folder counts as
+/// empty.
 pub(super) fn files(path: &Path) -> Result<Vec<(u64, PathBuf)>, JournalError> {
     let names = entries(path, |_| true)?;
     let first = |name: &String| name.strip_suffix(".log").filter(|stem| stem.len() == 20)?.parse().ok();
@@ -71,7 +72,7 @@ fn entries(path: &Path, keep: impl Fn(&fs::DirEntry) -> bool) -> Result<Vec<Stri
     Ok(names)
 }
 
-/// Hard-links a damaged file into the folder `damaged`, so that it survives the deletion of its epoch.
+/// Hard-links a damaged file into the folder `damaged`, so that it survives the deletion of the log that it belongs to.
 pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<PathBuf, JournalError> {
     let folder = root.join(DAMAGED);
     create_durable(&folder)?;

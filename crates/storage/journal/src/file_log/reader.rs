@@ -1,4 +1,4 @@
-//! Seals, reads and deletes epochs on a disk that no longer have an owner.
+//! Reads and deletes the write-ahead logs that earlier runs left on a disk. It also seals them, by appending an end marker.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -58,8 +58,8 @@ impl Scan {
     }
 }
 
-/// Finds the first valid segment at or after `from` that belongs to this epoch and has a number above `last_seq`. Returns its offset, size
-/// and number.
+/// Finds the first valid segment at or after the byte offset `from` that belongs to the log `epoch` and has a number above `last_seq`.
+/// Returns its offset, size and number.
 fn next_record(bytes: &[u8], from: usize, epoch: Ulid, last_seq: u64) -> Option<(usize, usize, u64)> {
     let mut at = from;
     loop {
@@ -74,7 +74,7 @@ fn next_record(bytes: &[u8], from: usize, epoch: Ulid, last_seq: u64) -> Option<
     }
 }
 
-/// An epoch on a disk that is no longer being written.
+/// A write-ahead log on a disk that is no longer being written.
 pub(super) struct OldFileLog {
     shared: Arc<Shared>,
     id: LogId,
@@ -133,8 +133,8 @@ impl OldLog for OldFileLog {
     }
 }
 
-/// Seals an epoch and returns the number of its last segment. A partly written segment at the end is truncated before
-/// the tombstone is appended. Otherwise the tombstone would follow invalid bytes, which would look like damage.
+/// Ends a log with a tombstone (an end marker), and returns the number of its last segment. A partly written segment at the end is
+/// truncated first. Otherwise the tombstone would follow invalid bytes, which would look like damage.
 fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     let folder = shared.epoch_folder(id);
     let mut files = folder::files(&folder)?;
@@ -157,7 +157,8 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
         let sealed = end_log(shared, id, &path, &bytes, scan.end, seq, newest);
         return match sealed {
             Ok(()) => Ok(seq),
-            // No other process writes to this folder, so the tombstone can wait for the next start. The log can be read meanwhile.
+            // The disk is too full for the log's end marker. No other process writes to this folder, so the marker can wait for the next
+            // start. The log can be read meanwhile.
             Err(error @ JournalError::OutOfSpace { .. }) => {
                 tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "the disk is full, so the end marker of an old write-ahead log is not written until the next start");
                 Ok(seq)
@@ -168,7 +169,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     Ok(0)
 }
 
-/// Truncates a file after its last valid segment, and appends the tombstone.
+/// Truncates a file after its last valid segment, and appends the tombstone that marks the end of the log.
 fn end_log(
     shared: &Shared,
     id: &LogId,
@@ -184,8 +185,8 @@ fn end_log(
     end_file(path, end as u64, &Segment::tombstone(&id.ingester, id.epoch, seq + 1))
 }
 
-/// Reports the bytes that are about to be truncated. A rotated file holds only acknowledged records, so a broken tail in any file but the
-/// newest is damage.
+/// Reports the invalid bytes at the end of a file, before they are truncated. In the newest file, they can be an unfinished write. Older
+/// files hold only acknowledged segments, so invalid bytes there are damage.
 fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, newest: bool) -> Result<(), JournalError> {
     if newest {
         tracing::info!(log = %id.name(), file = %path.display(), offset, "truncating an incomplete write at the end of the write-ahead log");
@@ -210,7 +211,7 @@ fn end_file(path: &Path, end: u64, tombstone: &[u8]) -> Result<(), JournalError>
         let file = File::options().write(true).open(path)?;
         file.set_len(end)?;
         file.sync_all()?;
-        // Remove a partly written tombstone, which would look like a torn record.
+        // If the write fails, remove the partly written end marker, which would look like an incomplete segment.
         file.write_all_at(tombstone, end).inspect_err(|_| drop(file.set_len(end)))?;
         file.sync_all()
     };
@@ -221,7 +222,7 @@ fn read(path: &Path) -> Result<Bytes, JournalError> {
     fs::read(path).map(Bytes::from).map_err(|error| JournalError::io("read", path, error))
 }
 
-/// Streams the segments of an epoch, with one file in memory at a time.
+/// Streams the segments of one write-ahead log, with one file in memory at a time.
 struct Reader {
     shared: Arc<Shared>,
     id: LogId,
@@ -274,7 +275,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Consumes the item. If there is a gap before it, reports the gap and leaves the item for the next call.
+    /// Turns one scanned section of a log file into the next result of the stream. If segments are missing before it, returns that error
+    /// first and keeps the section for the next call.
     fn visit(&mut self, item: Item) -> Option<Result<Segment, JournalError>> {
         let open = self.open.as_mut()?;
         match item {

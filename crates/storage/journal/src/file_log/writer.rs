@@ -1,4 +1,4 @@
-//! The thread that owns the files of the open epoch. It writes, syncs, rotates and deletes them.
+//! The thread that owns the files of the current write-ahead log. It writes, syncs, rotates and deletes them.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -19,8 +19,8 @@ use crate::{JournalError, Segment};
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
 /// Size of the first preallocation.
 const ALLOCATE_FIRST_BYTES: u64 = 256 << 10;
-/// Minimum size at which the open file is rotated once blocks cover all its segments. Smaller files are kept, because a
-/// new file costs two syncs.
+/// When all segments in the open file have been flushed to blocks, a new file is started so that the old one can be deleted. This happens
+/// only from this file size on, because a new file costs two syncs.
 const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
 /// A request from the `FileLog` handle to the writer thread.
@@ -40,7 +40,7 @@ pub(super) struct Writer {
     first_seqs: VecDeque<u64>,
     /// Number of the last durable segment.
     last: u64,
-    /// If set, the epoch has ended for this reason and accepts no more writes.
+    /// If set, the log accepts no more writes, and this is the reason.
     ended: Option<String>,
 }
 
@@ -115,9 +115,10 @@ impl Writer {
         let write = |open: &mut OpenFile| -> io::Result<()> {
             faults.before_write()?;
             if needed > open.allocated {
-                // Start with small steps, because most logs of a quiet server stay small.
+                // Preallocate little at first, because most logs of a quiet server stay small.
                 let step = needed.clamp(ALLOCATE_FIRST_BYTES, ALLOCATE_STEP_BYTES);
-                // Limit the step on a small disk, where a full step would use up the free space that cleanup needs.
+                // Preallocate at most 1/32 of the free space. On a small disk, a larger allocation would use up the space that cleanup
+                // needs.
                 let step = fs4::available_space(&open.path).map_or(step, |free| step.min(free / 32).max(1));
                 open.allocated =
                     allocate(&open.file, needed.next_multiple_of(step)).or_else(|_| allocate(&open.file, needed))?;
@@ -181,8 +182,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Deletes the files whose segments are all at or below `seq`, that is, whose successor starts at or below `seq + 1`. A large open file
-    /// that is fully covered is rotated first, so that a flush frees the whole log.
+    /// Deletes the files that hold only segments numbered `seq` or lower. If that applies to the open file too and it is large, a new file
+    /// is started first. A flush can thus free the whole log.
     fn delete_through(&mut self, seq: u64) -> Result<(), JournalError> {
         let is_covered = self.ended.is_none() && seq >= self.last;
         if is_covered && self.file.as_ref().is_some_and(|open| open.end > ROTATE_COVERED_BYTES_MIN) {

@@ -1,4 +1,5 @@
-//! The third stage: applies durable segments to the head in order, then acknowledges their pushes.
+//! The last of the write-ahead log's three tasks. It loads durable segments into the ingester's memory in order, and then acknowledges
+//! their pushes.
 
 use std::sync::Arc;
 
@@ -7,7 +8,8 @@ use tokio::sync::mpsc;
 use super::{Apply, PendingPush};
 use crate::JournalError;
 
-/// An event that the write stage passes to the apply stage: a new epoch, or a durable segment.
+/// A message from the task that writes the log to the task that loads segments into memory. It says that a new log has begun, or that a
+/// segment is durable.
 pub(super) enum DurableEvent {
     Epoch { log: String },
     Segment { log: String, seq: u64, waiting: Vec<PendingPush> },
@@ -39,7 +41,7 @@ async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: V
         }
     };
     for (done, _queued) in acknowledge {
-        // The caller may have been cancelled. Its entry stays in the log and the head.
+        // Sending fails if the caller was cancelled. Its entry stays in the log and in the ingester's memory.
         let _ = done.send(result.clone());
     }
 }

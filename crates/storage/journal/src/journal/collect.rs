@@ -1,4 +1,4 @@
-//! The first stage: decides which pushes share a segment.
+//! The first of the write-ahead log's three tasks. It collects pushes into groups, and each group is written as one segment.
 //!
 //! A group is closed when the previous write has finished and `log.flush-interval` has passed since that write began. A lone push is
 //! therefore written at once, while concurrent pushes share a segment. If `log.flush-bytes` are waiting, the group is closed and encoded
@@ -26,7 +26,7 @@ const FLUSH_BYTES_MAX: usize = 64 << 20;
 pub(super) struct Group {
     pub(super) packed: PackedBody,
     pub(super) waiting: Vec<PendingPush>,
-    /// Released when the write has finished, which allows the next group to be closed.
+    /// The permit to write to the log. It is released when this group's write has finished, so that the next group of pushes can be sent.
     pub(super) turn: OwnedSemaphorePermit,
 }
 
@@ -97,7 +97,8 @@ async fn turn(turns: &Arc<Semaphore>, clock: &SharedClock, not_before: Duration)
     Arc::clone(turns).acquire_owned().await.ok()
 }
 
-/// Queues arriving pushes until it is this group's turn to be written. Returns `None` earlier if `flush_bytes` are waiting.
+/// Queues arriving pushes until the next segment may be written, and returns the permit to write it. Returns `None` earlier if the waiting
+/// pushes reach `flush_bytes`.
 async fn gather(
     fair_queue: &mut FairQueue<PendingPush>,
     queue: &mut mpsc::Receiver<PendingPush>,
@@ -106,7 +107,8 @@ async fn gather(
 ) -> Option<OwnedSemaphorePermit> {
     let mut open = true;
     loop {
-        // Drain the channel even if the group is already full, so that the fair queue decides who is next, not the order of arrival.
+        // Take all pushes from the channel, even if there are already enough for one segment. The queue that is fair among tenants then
+        // decides which go first, instead of the order of arrival.
         while let Ok(next) = queue.try_recv() {
             enqueue(fair_queue, next);
         }
@@ -126,8 +128,8 @@ async fn gather(
 
 async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
     let bytes: usize = waiting.iter().map(|waiting| waiting.entry.bytes()).sum();
-    // Cloning an entry shares its frames instead of copying them. Entries without frames are dropped, because their
-    // only purpose is to force a segment to be written.
+    // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are dropped, because
+    // their only purpose is to force a segment to be written.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
     if bytes <= PACK_INLINE_BYTES {
@@ -135,7 +137,8 @@ async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) ->
         return (waiting, packed);
     }
     let ingester = ingester.to_owned();
-    // The blocking task must own the packer, and returns it afterwards so that its buffers are reused.
+    // Move the segment encoder (`packer`) into the blocking task, which must own it. The task hands it back afterwards, so that its buffers
+    // are reused.
     let mut lent = std::mem::take(packer);
     let done = flamelake_runtime::spawn_blocking(move || (lent.pack(&ingester, &entries), lent)).await;
     let (packed, lent) = done.expect("packing does not panic, and blocking work is not cancelled");

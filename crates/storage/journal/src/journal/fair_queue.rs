@@ -1,8 +1,10 @@
-//! A fair queue: pushes wait in one queue per tenant, and the tenants share the log by bytes.
+//! A fair queue: pushes wait in one queue per tenant, and each waiting tenant gets an equal share of the bytes that are written to the log.
 //!
-//! The algorithm is start-time fair queueing. Each tenant's next push is tagged with the bytes that the tenant has been served since all
-//! queues were last empty, but at least with the tag that was served last. The lowest tag goes first. A tenant with a thousand waiting
-//! pushes thus delays another tenant by only one push, idle tenants accumulate no credit, and each tenant's pushes keep their order.
+//! The algorithm is start-time fair queueing. Each tenant has a counter of the bytes that it was served since all queues were last empty.
+//! The tenant with the lowest counter goes first. When an idle tenant returns, its counter is raised to that of the push served last, so
+//! idle time earns no credit.
+//!
+//! A tenant with a thousand waiting pushes thus delays another tenant by only one push. Each tenant's pushes keep their order.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
@@ -12,9 +14,10 @@ use flamelake_model::TenantId;
 #[derive(Debug)]
 pub(super) struct FairQueue<T> {
     queues: HashMap<TenantId, TenantQueue<T>>,
-    /// The tenants with waiting pushes, ordered by the virtual start time of their first push.
+    /// The tenants with waiting pushes, in the order in which they are served. The number is the tenant's counter of served bytes (its
+    /// virtual start time).
     order: BTreeSet<(u64, TenantId)>,
-    /// The virtual time, which is the start time of the push that was served last.
+    /// The virtual time of the fair queue. It is the byte counter that the tenant of the last served push had before that push.
     now: u64,
     bytes: usize,
 }
@@ -23,7 +26,7 @@ pub(super) struct FairQueue<T> {
 struct TenantQueue<T> {
     /// Each push with its size in bytes.
     waiting: VecDeque<(T, usize)>,
-    /// The virtual start time of the first push, or of the next push to arrive if the queue is empty.
+    /// The tenant's counter of served bytes, which is the virtual start time of its next push. The tenant with the lowest value goes first.
     start: u64,
 }
 
@@ -74,7 +77,7 @@ impl<T> FairQueue<T> {
         let queue = self.queues.get_mut(&tenant)?;
         let (push, bytes) = queue.waiting.pop_front()?;
         self.now = start;
-        // An empty push counts as one byte, so that it also advances the virtual time.
+        // An empty push counts as one byte, so that the tenant's counter of served bytes still advances.
         queue.start = start.saturating_add(bytes.max(1) as u64);
         if !queue.waiting.is_empty() {
             self.order.insert((queue.start, tenant));

@@ -1,10 +1,10 @@
-//! Tracks how many bytes of the log are not yet covered by blocks.
+//! Tracks how many bytes of the write-ahead log have not been flushed to blocks yet.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// Consecutive segments are counted together up to this size, so that the list stays short.
+/// The sizes of consecutive segments are added into one list item, up to this total. This keeps the list of unflushed segments short.
 const STEP_BYTES_MAX: u64 = 1 << 20;
-/// A full log is tracked in at least this number of steps, so that its oldest part can be flushed separately.
+/// A log that has reached its size limit is tracked in at least this number of list items. Its oldest part can then be flushed separately.
 const STEPS_MIN: u64 = 64;
 
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl UncoveredBytes {
         }
     }
 
-    /// Returns, for each log, the last segment that blocks must cover so that at most `keep_bytes` remain uncovered.
+    /// Returns, for each log, the last segment that must be flushed to blocks so that at most `keep_bytes` remain unflushed.
     pub(super) fn oldest(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         let mut oldest = BTreeMap::new();
         let mut bytes = self.bytes;

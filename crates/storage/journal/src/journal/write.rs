@@ -1,4 +1,5 @@
-//! The second stage: writes one segment at a time, numbers segments without gaps, and begins a new epoch after one has ended.
+//! The second of the write-ahead log's three tasks. It writes one segment at a time, and numbers segments without gaps. If a failed write
+//! ends the log, it begins a new one (a new epoch).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +17,7 @@ use crate::JournalError;
 use crate::log::{LogId, LogStore, PutError};
 use crate::segment::PackedBody;
 
-/// Minimum time between attempts to begin a new epoch.
+/// Minimum time between attempts to begin a new log after a failed write.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(
@@ -29,11 +30,11 @@ pub(super) async fn run(
     let mut writer = Writer { shared, to_apply, state: State::Open { open, last: 1 } };
     while let Some(Group { packed, waiting, turn }) = groups.recv().await {
         let written = writer.write(packed, &waiting).await;
-        // Let the collector close the next group now, so that its write overlaps with applying this one.
+        // Release the permit to write now, so that the next segment is written while this one is loaded into the ingester's memory.
         drop(turn);
         match written {
             Ok(seq) => {
-                // This cannot fail, because the apply stage outlives this one.
+                // Sending cannot fail, because the receiving task runs until this task has ended.
                 let _ = writer.to_apply.send(DurableEvent::Segment { log: writer.log_name(), seq, waiting }).await;
             }
             Err(error) => {
@@ -59,7 +60,7 @@ enum State {
         open: OpenEpoch,
         last: u64,
     },
-    /// Nothing can be written until a new epoch has begun.
+    /// The current log accepts no more writes, so a new log must be started first.
     Ended {
         error: JournalError,
         tried_at: Option<Duration>,
@@ -116,7 +117,8 @@ impl Writer {
         }
     }
 
-    /// Begins a new epoch if the log is on a disk. In a bucket it fails, because the owner must first register again.
+    /// Begins a new log after a failed write, if the log is on a disk. For a log in a bucket it fails, because the ingester must first
+    /// register again with the cluster.
     async fn restart_epoch(&mut self, error: JournalError, tried_at: Option<Duration>) -> Result<(), JournalError> {
         let Shared { store, ingester, .. } = &*self.shared;
         let now = store.clock().monotonic();
@@ -142,13 +144,13 @@ impl Writer {
     async fn close(&mut self) {
         let State::Open { open, last } = &self.state else { return };
         if let Err(error) = open.log.close(last + 1).await {
-            // A warning is enough, because the next start seals the log.
+            // A warning is enough, because the next start of the ingester writes the missing end marker.
             tracing::warn!(log = %open.id.name(), error = &error as &dyn std::error::Error, "the write-ahead log was not closed cleanly; the next start will recover it");
         }
     }
 }
 
-/// Creates an epoch that sorts after all older ones, and writes its empty segment 1.
+/// Creates a new log whose id (the epoch) sorts after all older ones of the ingester, and writes its empty first segment.
 pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Result<OpenEpoch, JournalError> {
     let newest = store.epochs(ingester).await?.pop();
     let id = LogId { ingester: ingester.to_owned(), epoch: next_epoch(store.clock(), newest) };
@@ -166,7 +168,8 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
     }
 }
 
-/// Generates an epoch from the current time. It sorts after `newest` even if the clock was set back, because epochs are replayed in order.
+/// Generates the id of a new log (the epoch) from the current time. It sorts after `newest` even if the clock was set back, because logs
+/// are replayed in the order of their ids.
 fn next_epoch(clock: &SharedClock, newest: Option<Ulid>) -> Ulid {
     let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
     let ms = newest.map_or(now_ms, |newest| now_ms.max(newest.timestamp_ms() + 1));

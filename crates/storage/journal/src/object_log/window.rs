@@ -4,31 +4,32 @@
 
 use std::time::Duration;
 
-/// The number of concurrent requests at the start, and their lower and upper limits.
+/// These three constants are the initial, the minimum and the maximum number of concurrent requests.
 const REQUESTS_FIRST: usize = 4;
 const REQUESTS_MIN: usize = 2;
 const REQUESTS_MAX: usize = 128;
 /// Minimum number of segments per concurrent request. Opening a connection for fewer segments is not worth its cost.
 const SEGMENTS_PER_CONNECTION: usize = 8;
-/// Minimum wait for a segment that counts as a stall. The bucket retries requests itself, so a timeout is visible here
-/// only as a long wait.
+/// A wait for a segment that lasts at least this time can count as a stall, which reduces the number of concurrent requests. The bucket
+/// client retries requests itself, so a timeout is visible here only as a long wait.
 const STALL: Duration = Duration::from_secs(1);
 /// A wait counts as a stall only if it is also `STALL_FACTOR` times as long as the fastest request. A store that is
 /// always slow needs more concurrent requests, not fewer.
 const STALL_FACTOR: u32 = 4;
 
-/// The number of segments that may be fetched ahead. It doubles with each round trip, and is halved at each stall.
+/// Controls how many segments are fetched concurrently. The number doubles with each round trip, and is halved whenever the reader has to
+/// wait unusually long (a stall).
 #[derive(Debug)]
 pub(super) struct FetchWindow {
     size: usize,
     size_max: usize,
     fastest: Duration,
-    /// The time on the monotonic clock before which the window does not grow.
+    /// Until this time on the monotonic clock, the number of concurrent requests is not increased.
     held_until: Duration,
 }
 
 impl FetchWindow {
-    /// Creates the window for reading `segments` segments.
+    /// Creates the concurrency limit for reading a log with `segments` segments.
     pub(super) fn new(segments: usize) -> Self {
         let size_max = (segments / SEGMENTS_PER_CONNECTION).clamp(REQUESTS_FIRST, REQUESTS_MAX);
         Self { size: REQUESTS_FIRST, size_max, fastest: Duration::MAX, held_until: Duration::ZERO }
@@ -38,15 +39,16 @@ impl FetchWindow {
         self.size
     }
 
-    /// Adjusts the window after a segment has arrived. `took` is the duration of its request, and `waited` is how long
-    /// the reader waited for it. Only the wait indicates a stall, because requests also take long while the reader is
-    /// busy.
+    /// Adjusts the number of concurrent requests after a segment has arrived. `took` is the duration of its request, and `waited` is how
+    /// long the reader waited for it.
+    ///
+    /// Only `waited` shows that the store has stalled. `took` also grows while the reader is busy with earlier segments.
     pub(super) fn record(&mut self, took: Duration, waited: Duration, now: Duration) {
         self.fastest = self.fastest.min(took);
         if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
             self.size = (self.size / 2).max(REQUESTS_MIN);
-            // Pause the growth for as long as the stall lasted. An unnecessary backoff then costs less than the stall
-            // itself.
+            // Do not increase the concurrency again for as long as this wait lasted. If reducing it was unnecessary, that costs less time
+            // than the wait itself did.
             self.held_until = now + waited;
         } else if now >= self.held_until {
             self.size = (self.size + 1).min(self.size_max);

@@ -24,26 +24,28 @@ use crate::{Bucket, PutOutcome, StorageError};
 
 /// The folder for staged objects, which hold a writer's bytes until the arbiter has decided who creates the final key.
 pub(crate) const FOLDER: &str = "arbiter/";
-/// The pauses between checks whether another writer, which has won a key, has created its object.
+/// The pauses between checks for an object that another writer has won the right to create.
 const POLL_PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
-/// Maximum number of attempts to bind a name. Another attempt is needed only if the name was deleted meanwhile.
+/// Maximum number of attempts to claim a key at the arbiter (the service that decides between writers). Another attempt is needed only if
+/// the object was deleted meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
 /// Decides which of several writers may create an object, for stores without conditional creates. A *name* is the key
 /// to create, and its *holder* is the key of the winner's staged object.
 #[async_trait]
 pub trait Arbiter: fmt::Debug + Send + Sync {
-    /// Binds the name to `holder` unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
+    /// Assigns the key `name` to the staged object `holder`, unless it is already assigned. Returns the staged object that has the key now.
+    /// After an error, the assignment may or may not have been made.
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError>;
 
-    /// Releases the name if it is bound to `holder`.
+    /// Removes the assignment of the key `name`, if it is assigned to the staged object `holder`.
     async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError>;
 
-    /// Lists every bound name with its holder.
+    /// Lists every assigned key, with the key of the staged object that has won it.
     async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError>;
 }
 
-/// An error of an arbiter.
+/// An error of the external service that decides between concurrent writers of an object.
 pub type ArbiterError = Box<dyn Error + Send + Sync>;
 
 impl Bucket {
@@ -71,17 +73,18 @@ impl Bucket {
             match outcome {
                 Some(PutOutcome::Created) if holder == own => return Ok(PutOutcome::Created),
                 Some(_) => return Ok(PutOutcome::AlreadyExists),
-                // The binding remains from a finished put whose object has since been deleted. Release it, and try
-                // again.
+                // The arbiter still assigns this key to an earlier put, which finished and whose object has since been deleted. Remove that
+                // assignment, and try again.
                 None => arbiter.release(key, &holder).await.map_err(|source| undecided(key, source))?,
             }
         }
         Err(undecided(key, "other writers kept creating and deleting the object".into()))
     }
 
-    /// Waits for the writer that has won a key to create its object. If another writer created it instead, the winner
-    /// would wrongly conclude that it had lost. Returns false if the object does not appear, for example because the
-    /// winner has crashed.
+    /// Waits until the writer that has won the right to create `key` has created the object. If this process created it on the winner's
+    /// behalf, the winner would find it present and wrongly conclude that it had lost.
+    ///
+    /// Returns false if the object does not appear, for example because the winner has crashed.
     async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
         for pause in POLL_PAUSES_MS {
             if self.head(key).await?.is_some() {
@@ -92,8 +95,8 @@ impl Bucket {
         Ok(false)
     }
 
-    /// Creates the object `key` by copying the staged object `holder`, unless it exists already. Returns `None` if the
-    /// staged object has been deleted.
+    /// Creates the object `key`, unless it exists already. It is copied from `holder`, the temporary object with the winning writer's
+    /// bytes. Returns `None` if that temporary object has been deleted.
     async fn complete(&self, key: &str, holder: &str) -> Result<Option<PutOutcome>, StorageError> {
         if self.head(key).await?.is_some() {
             return Ok(Some(PutOutcome::AlreadyExists));
@@ -101,8 +104,8 @@ impl Bucket {
         match self.copy(holder, key).await {
             Ok(()) => Ok(Some(PutOutcome::Created)),
             Err(StorageError::NotFound { .. }) => Ok(None),
-            // Do not return `OutOfSpace`, which promises callers that nothing was written. The key is bound, so another
-            // writer may still complete the put.
+            // Do not return `OutOfSpace`, which promises callers that nothing was written. The arbiter has already assigned the key, so
+            // another writer may still complete the put.
             Err(StorageError::OutOfSpace { key }) => {
                 Err(StorageError::Other { operation: "copy", key, source: "no space left".into() })
             }
@@ -110,8 +113,8 @@ impl Bucket {
         }
     }
 
-    /// Releases the name and deletes the staged object, once the real object exists. Failures are left to
-    /// [`sweep_arbiter`](Self::sweep_arbiter).
+    /// Cleans up once the object `key` exists: removes the key's assignment from the arbiter, and deletes the temporary object `holder`. If
+    /// this fails, [`sweep_arbiter`](Self::sweep_arbiter) does it later.
     async fn release_and_clean_up(&self, arbiter: &dyn Arbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
@@ -124,7 +127,7 @@ impl Bucket {
     }
 
     async fn delete_staged(&self, holder: &str) {
-        // Delete only staged objects, whatever key the arbiter returned.
+        // Never delete an object outside the folder of temporary (staged) objects, even if the arbiter returned such a key.
         if !holder.starts_with(FOLDER) {
             return;
         }
@@ -137,8 +140,9 @@ impl Bucket {
         }
     }
 
-    /// Cleans up after crashed processes: releases names whose objects exist, and deletes staged objects older than `grace`. Returns both
-    /// counts. Does nothing if the bucket has no arbiter.
+    /// Cleans up the put-if-absent calls that crashed processes left unfinished. It removes the arbiter's assignments of keys whose objects
+    /// exist, and deletes temporary (staged) objects older than `grace`. Returns these two counts. Does nothing if the bucket has no
+    /// arbiter.
     #[boxed]
     pub async fn sweep_arbiter(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };

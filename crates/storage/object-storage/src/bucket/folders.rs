@@ -37,7 +37,8 @@ impl Bucket {
         }
     }
 
-    /// Returns the folder if it was removed. A refusal is the usual outcome, so it is neither retried nor counted as an error.
+    /// Tries to remove a folder, and returns its name if that succeeded. The store usually refuses because the folder is not empty, so a
+    /// failure is neither retried nor counted as an error.
     async fn remove_folder<'a>(&self, folder: &'a str) -> Option<&'a str> {
         let path = self.path("delete", folder).ok()?;
         let timeout = self.inner.retry.attempt_timeout;

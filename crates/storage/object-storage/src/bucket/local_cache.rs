@@ -42,7 +42,7 @@ pub struct LocalCacheConfig {
     pub dir: PathBuf,
     /// Maximum total size of the pages.
     pub bytes_max: u64,
-    /// How long after it was fetched a page expires.
+    /// Maximum age of a cached page (a fixed-size piece of an object), counted from when it was fetched.
     pub age_max: Duration,
 }
 
@@ -83,8 +83,8 @@ impl std::fmt::Debug for LocalCache {
 }
 
 impl LocalCache {
-    /// Locks the folder and adopts the pages that an earlier process left in it. Fails if the folder cannot be created or another process
-    /// has locked it.
+    /// Locks the cache folder, and reuses the cached data that an earlier process left in it. Fails if the folder cannot be created or
+    /// another process has locked it.
     pub fn open(config: &LocalCacheConfig, clock: SharedClock, registry: &Registry) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.dir)?;
         let lock = File::create(config.dir.join(LOCK_FILE))?;
@@ -204,7 +204,8 @@ impl Inner {
         age < 0 || age as u128 > self.age_max.as_millis()
     }
 
-    /// Adopts the pages of an earlier process. Removes expired pages, partly written pages and unknown files.
+    /// Adds the page files that an earlier process left in the folder to this cache. Removes expired pages, partly written pages and
+    /// unknown files.
     fn adopt_pages(&self) -> io::Result<()> {
         let now_ms = self.now_ms();
         for folder in 0..=LAST_FOLDER {

@@ -32,7 +32,7 @@ fn parse_rule(rule: &str) -> Result<Plan, String> {
     let (operation, key, fault, when) = match parts[..] {
         [operation, key, fault] => (operation, key, fault, None),
         [operation, key, fault, when] => (operation, key, fault, Some(when)),
-        _ => return Err("a rule must have the form <operation> <key> <fault> [<when>]".to_owned()),
+        _ => return Err("a fault injection rule must have the form <operation> <key> <fault> [<when>]".to_owned()),
     };
     Ok(Plan {
         operations: operations(operation)?,
@@ -53,7 +53,7 @@ fn operations(name: &str) -> Result<Vec<Operation>, String> {
         "delete" => vec![Delete],
         "list" => vec![List],
         "any" => vec![Get, Put, Create, Delete, List],
-        _ => return Err(format!("unknown operation {name:?}")),
+        _ => return Err(format!("unknown operation {name:?} in a fault injection rule: use get, put, create, write, delete, list or any")),
     })
 }
 
@@ -70,7 +70,7 @@ fn parse_fault(name: &str) -> Result<Fault, String> {
         None if name == "panic" => Fault::Panic,
         None if name == "abort-before" => Fault::AbortBefore,
         None if name == "abort-after" => Fault::AbortAfter,
-        _ => return Err(format!("unknown fault {name:?}")),
+        _ => return Err(format!("unknown fault {name:?}: use fail, lose-answer, conflict, out-of-space, hang, delay:<duration>, panic, abort-before or abort-after")),
     })
 }
 

@@ -1,8 +1,8 @@
-//! Omits checksums from requests if an S3-compatible store rejects them. Buckets with Object Lock require checksums, so
-//! they are sent at first.
+//! Omits checksums from requests if an S3-compatible store rejects them. Buckets with Object Lock require checksums, so they are sent until
+//! the store rejects one.
 //!
-//! Each kind of request is tested separately: Cloudflare R2 accepts the checksum of a whole object, but not the
-//! checksum of a part.
+//! Each kind of request is tested separately. For example, Cloudflare R2 accepts the checksum of a whole object, but not that of one part
+//! of a multipart upload.
 
 use std::fmt;
 use std::ops::Range;
@@ -27,7 +27,8 @@ use crate::failure::RootCause;
 pub(super) enum ClientVariant {
     /// The client sends no checksums. It deletes objects one by one, because a bulk delete always has a checksum.
     WithoutChecksums,
-    /// The client does not retry. The default client would retry a part for 25 seconds, even after status 501.
+    /// The client does not retry. The default client would retry one part of a multipart upload for 25 seconds, even after status 501 (not
+    /// implemented).
     WithoutRetries,
 }
 
@@ -43,8 +44,8 @@ struct Inner {
     build: Box<BuildClient>,
     /// The client without checksums. It is built on first use, because most stores accept all checksums.
     plain: OnceCell<Client>,
-    /// `plain_puts` and `plain_deletes` are set once the store has rejected that kind of request with a checksum, and
-    /// accepted it without one.
+    /// These two flags record that puts, or deletes, must be sent without a checksum. Each is set once the store has rejected such a
+    /// request with a checksum, and accepted it without one.
     plain_puts: OnceLock<()>,
     plain_deletes: OnceLock<()>,
     accepts_parts: OnceCell<bool>,

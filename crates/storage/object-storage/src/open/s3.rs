@@ -106,7 +106,8 @@ fn variables(environment: &[(String, String)]) -> impl Iterator<Item = (&str, Am
     })
 }
 
-/// Returns the address style if the settings determine it, or `None` if it must be detected with a request.
+/// Returns whether the bucket name goes in the path or in the host name, if the settings determine that. Returns `None` if it must be
+/// detected with a request.
 fn known_style(config: &S3Config, endpoint: Option<&Url>) -> Option<AddressStyle> {
     let bucket = &config.bucket_name;
     // AWS has a wildcard certificate, which does not match a bucket name with dots.
@@ -161,7 +162,8 @@ fn builder(
 /// store, or a session token could be sent with the wrong access key.
 fn from_environment(config: &S3Config, environment: &[(String, String)]) -> AmazonS3Builder {
     use AmazonS3ConfigKey::{AccessKeyId, Endpoint, S3Endpoint, SecretAccessKey, Token};
-    // Buckets with Object Lock refuse uploads without a checksum. SHA-256 costs nothing, because the signature needs it too.
+    // Send a SHA-256 checksum by default, because buckets with Object Lock refuse uploads that have no checksum. It costs nothing extra,
+    // because the request signature needs the same hash.
     let defaults = match sends_checksums(environment) {
         true => AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256),
         false => AmazonS3Builder::new(),

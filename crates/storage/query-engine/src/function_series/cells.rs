@@ -1,4 +1,5 @@
-//! Accumulates the result of a function series query: the points of each function in each group.
+//! Accumulates the result of a function series query: a time series for each function and each combination of `group_by` label values (a
+//! group).
 
 use flamelake_model::function_series::{
     FUNCTION_POINTS_MAX, FunctionMatch, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries,
@@ -29,13 +30,13 @@ pub(super) struct FunctionSeriesBuilder {
     grid: TimeGrid,
     groups: HashMap<Vec<Option<String>>, u32>,
     functions: HashMap<String, u32>,
-    /// Maps each name id of the current partition to its number in `functions`.
+    /// Maps each function name id of the current partition to its index in `functions`.
     function_of_name: Vec<u32>,
     /// The `(self, total)` values of each `(group, function)` pair, by time bucket.
     points: HashMap<(u32, u32), Points<(i64, i64)>>,
     /// The sum over all functions, for each group and time bucket.
     totals: Vec<Points<i64>>,
-    /// Number of points. Points of the same bucket count separately until they are merged.
+    /// Number of stored points, for the size limit. Points of the same time bucket count separately until they are merged.
     count: usize,
     /// Total length of the names in `functions`.
     name_bytes: usize,
@@ -88,7 +89,8 @@ impl FunctionSeriesBuilder {
         }
     }
 
-    /// Records the values that `fold` has just computed for a cell, for the functions that the query selects.
+    /// Records the self and total values that `fold` has just computed for one time bucket of one group of series. Functions that the query
+    /// does not select are skipped.
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,

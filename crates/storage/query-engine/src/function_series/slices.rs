@@ -1,7 +1,9 @@
-//! Splits the reading of a partition into slices, to bound memory. A slice is a list of cells, and a cell is one time bucket of one group.
+//! Splits the reading of a partition into slices, to bound memory. A *cell* is one time bucket of one group of series with the same
+//! `group_by` label values. A *slice* is a list of cells that are read together.
 //!
 //! The profile rows show how many samples each cell has before any sample is read. Consecutive cells, in order of time, are read together
-//! up to [`SLICE_SAMPLES_MAX`] samples. A single cell may have more samples, because it holds at most one sum per function node.
+//! up to [`SLICE_SAMPLES_MAX`] samples. A single cell may exceed that limit. Its memory is bounded anyway, because it holds at most one sum
+//! per node of the function tree.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +18,19 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 
-/// Maximum number of samples in a slice of several cells, so that their sums take at most 64 MiB. Tests use a tiny limit, so that small
-/// inputs already need several slices.
+/// Maximum number of samples that are read together for several time buckets or groups, so that their sums take at most 64 MiB. Tests use a
+/// tiny limit, so that even small inputs are read in several parts.
 const SLICE_SAMPLES_MAX: u64 = if cfg!(test) { 8 } else { 512 * 1024 };
 
-/// One time bucket of one group.
+/// One time bucket of one group of series, which have the same `group_by` label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cell {
     pub(super) bucket: u64,
     pub(super) group: u32,
 }
 
-/// Cells that are consecutive in time and are read together.
+/// A batch of samples that are read together. It consists of cells (one time bucket of one group of series each) that are consecutive in
+/// time.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Slice {
     /// The cells, sorted by time bucket and then by group. The list is never empty.
@@ -40,7 +43,7 @@ impl Slice {
         self.cells.binary_search(&cell).ok()
     }
 
-    /// Whether the slice may have cells of a group.
+    /// Whether this batch may contain samples of the series group with the index `group`.
     pub(super) fn has_group(&self, group: u32) -> bool {
         match (self.cells.first(), self.cells.last()) {
             (Some(first), Some(last)) if first.bucket == last.bucket => (first.group..=last.group).contains(&group),
@@ -55,16 +58,17 @@ impl Slice {
     }
 }
 
-/// The slices of one partition, in order of time.
+/// The batches (slices) in which the samples of one partition are read, in order of time.
 pub(super) struct Slices {
-    /// The number of samples in each cell.
+    /// The number of samples in each time bucket of each group of series.
     cells: std::iter::Peekable<std::collections::btree_map::IntoIter<Cell, u64>>,
-    /// If true, a slice never spans several buckets.
+    /// If true, each time bucket is read separately, never in one batch with other buckets.
     by_bucket: bool,
 }
 
 impl Slices {
-    /// Plans the slices of a partition. It counts the samples of each cell from the profile rows, without reading the samples.
+    /// Splits the reading of a partition into batches (slices). It counts the samples in each time bucket of each group from the profile
+    /// rows, without reading the samples.
     pub(super) async fn plan(
         source: &dyn ProfileSource,
         partition: &SelectedPartition,
@@ -74,8 +78,8 @@ impl Slices {
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, SourceError> {
-        // If the block has precomputed sums for the whole service, the partition is a single group. Each time bucket then becomes one
-        // slice, and the profile rows need not be read.
+        // If the query can use the block's precomputed sums for the whole service, all series of the partition are in one group. Each time
+        // bucket is then read separately, so the samples need not be counted from the profile rows.
         let stored =
             filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
         if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)

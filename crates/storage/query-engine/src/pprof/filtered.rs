@@ -69,7 +69,8 @@ impl FilteredExport<'_> {
         Ok(())
     }
 
-    /// Groups the selected series by the values of the labels that the export keeps on its samples.
+    /// Groups the selected series by the labels that the export attaches to its samples. Series with the same values of those labels form
+    /// one group.
     fn groups(&self) -> BTreeMap<Vec<(&str, &str)>, SelectedPartition> {
         let is_kept =
             |name: &str| self.stacks.labels.iter().any(|kept| kept == name || (kept == "*" && !name.starts_with("__")));
@@ -85,7 +86,8 @@ impl FilteredExport<'_> {
     }
 }
 
-/// Appends one location for each package or file of a stack to `path`, leaf first. `known` caches the location of each name id.
+/// Translates a stack for an export whose frames are packages or files instead of functions. Appends one pprof location per frame to
+/// `path`, leaf first. `known` caches the location of each name id.
 fn add_names(
     tree: &FilteredSymbols,
     stack: u32,

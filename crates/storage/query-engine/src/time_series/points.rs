@@ -1,4 +1,4 @@
-//! The points of one group of a time series query.
+//! The points of one resulting series of a time series query, that is, of one combination of `group_by` label values.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,7 +9,7 @@ use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 use crate::grid::TimeGrid;
 use crate::labels::{common_labels, without_annotations, without_names};
 
-/// The buckets that have data, and the candidates for their exemplars.
+/// The time buckets that have data, and the profiles that may be returned as their exemplars (example profiles).
 #[derive(Default)]
 pub(super) struct GroupPoints {
     sums: BTreeMap<u64, (i64, u64)>,
@@ -17,7 +17,8 @@ pub(super) struct GroupPoints {
     annotations: BTreeMap<u64, BTreeSet<Label>>,
 }
 
-/// One profile in one bucket, summed over its series, with the labels that these series have in common.
+/// A profile that may become the exemplar (the example profile) of a time bucket. If the profile is split into several series, this has
+/// their total value and the labels that they have in common.
 struct Candidate {
     time_ns: i64,
     value: i64,
@@ -55,7 +56,7 @@ impl GroupPoints {
         self.sums.len()
     }
 
-    /// Returns the number of exemplar candidates.
+    /// Returns the number of profiles that are tracked as possible exemplars (example profiles).
     pub(super) fn candidate_count(&self) -> usize {
         self.candidates.len()
     }

@@ -1,5 +1,6 @@
-//! Step 1 of a stack filter: determines which frames of each location are kept, and which flags the location gives to
-//! the stacks that contain it.
+//! Step 1 of a stack filter: matches the rules against each location (a code address with its inlined functions). It determines which of
+//! the location's frames are kept. It also sets flags, such as "an `ignore` rule matches", which apply to every stack that contains the
+//! location.
 
 use std::ops::Range;
 
@@ -16,14 +17,15 @@ pub(super) const STARTS: u32 = IGNORED << 1;
 pub(super) const PRUNES: u32 = IGNORED << 2;
 /// Flag: the location has at least one function, and is not just an address.
 pub(super) const NAMED: u32 = IGNORED << 3;
-/// Flag: the frame is hidden, by a `hide` rule or because only own code is shown.
+/// Flag: the frame is hidden. Either a `hide` rule matches, or the filter shows only the user's own code and the frame is from a library or
+/// runtime.
 const HIDDEN: u32 = IGNORED << 4;
 /// Flag: a `show` rule matches, or the filter has no such rule.
 const SHOWN: u32 = IGNORED << 5;
-/// Flag: the rules have been evaluated. It distinguishes a result from an empty cache entry.
+/// Flag: the rules have been evaluated. Without it, a cached result with no other flags would look like an unused cache slot.
 const TESTED: u32 = IGNORED << 6;
 
-/// The placeholder function id for the single frame of a location without lines.
+/// Stands for the function id of a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
 /// Approximate number of rule evaluations in one call of [`LocationMatcher::advance`].
 const TESTS_PER_STEP: usize = 512;
@@ -44,13 +46,14 @@ pub struct LocationMatcher<'a> {
     needs_origins: bool,
     /// The flags that every frame gets by default. For example, without a `show` rule all frames are shown.
     given: u32,
-    /// The parent and the location of each stack that was visited.
+    /// For each stack that was processed so far, the id of its parent stack and the id of its leaf location.
     pub(super) stacks: Vec<(u32, u32)>,
     pub(super) locations: Vec<MatchedLocation>,
     /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
     /// inlined function.
     pub(super) frames: Vec<LineView>,
-    /// The cached flags of each function, with the id of the mapping for which they were computed.
+    /// Caches the result of the rules for each function, as bit flags. Rules can also match on the binary, so each result is stored with
+    /// the id of its mapping.
     functions: Vec<(u32, u32)>,
     tests: usize,
 }

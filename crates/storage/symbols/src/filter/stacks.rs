@@ -10,7 +10,8 @@ use super::locations::{IGNORED, PRUNES, STARTS};
 pub(super) struct MatchedStack {
     /// The combined flags of all locations in the stack.
     pub(super) flags: u32,
-    /// The id of the stack that remains after pruning, or 0 if the filter rejects the stack.
+    /// The id of the stack that remains after `prune_from` rules have removed frames from its leaf end. It is 0 if the filter rejects the
+    /// stack.
     pub(super) end: u32,
 }
 

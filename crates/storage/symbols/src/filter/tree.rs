@@ -1,5 +1,5 @@
-//! Step 3 of a stack filter: builds the tree of the remaining frames, and names them according to the filter's
-//! granularity.
+//! Step 3 of a stack filter: builds the tree of the frames that remain. Each frame is named after the unit of code that the filter asks
+//! for, such as its function, file or package.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -81,7 +81,8 @@ impl FilteredSymbols {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
-    /// Builds the tree with all frames. This provides a [`CallTrie`] for a symbol source that does not have one.
+    /// Builds the function tree without removing any frames. This provides a [`CallTrie`] (the tree of call paths in preorder) for symbols
+    /// that do not store one.
     pub fn unfiltered(symbols: &dyn SymbolSource) -> Self {
         let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
         let nodes = Vec::from_iter(
@@ -100,8 +101,8 @@ struct Names<'a> {
     ends: Vec<usize>,
     ids: HashMap<Cow<'a, str>, u32, RandomState>,
     of_functions: Vec<Option<u32>>,
-    /// The cached name id for each function and line. Each build of a program has its own locations, but mostly the
-    /// same lines.
+    /// Caches the name id for each pair of function and line number. This saves work, because different builds of a program have different
+    /// addresses but mostly the same source lines.
     of_lines: HashMap<LineView, u32, RandomState>,
     /// For each location, the range in `lists` that holds the name ids of its frames.
     of_locations: Vec<Option<Range<u32>>>,

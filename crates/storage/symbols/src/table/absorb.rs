@@ -4,7 +4,7 @@ use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
 use crate::{FunctionView, LineView, MappingView, SymbolSource};
 
-/// Maps ids of the other source to ids of the table. It is filled on demand.
+/// Maps the ids in the symbols that are being copied to ids in this table. It is filled on demand.
 #[derive(Default)]
 struct IdMap {
     functions: Vec<u32>,
@@ -17,8 +17,10 @@ struct IdMap {
 }
 
 impl SymbolTable {
-    /// Interns every stack of `source` by content, and returns this table's id for each of them. The source must have locations. The cost
-    /// is linear in the source's stacks and symbols, regardless of the table's size.
+    /// Copies every stack of `source` into this table, reusing equal ones. Returns this table's id for each stack of `source`.
+    ///
+    /// `source` must have been read with its locations. The cost is linear in the stacks and symbols of `source`, regardless of this
+    /// table's size.
     pub fn absorb(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
         let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
@@ -33,9 +35,10 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`absorb`](Self::absorb), but interns only the stacks in `values`, and replaces their ids with ids of this
-    /// table. Code that is unchanged in a new build keeps its ids, because build ids, memory ranges and the addresses
-    /// of symbolised locations are dropped.
+    /// Like [`absorb`](Self::absorb), but copies only the stacks in `values`, and replaces their ids with ids of this table.
+    ///
+    /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
+    /// therefore gets the same ids.
     pub fn absorb_ignoring_builds(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
         // Mark the stacks in `values` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];

@@ -23,7 +23,8 @@ fn pair(low: u64, high: u64) -> [u8; 16] {
     (u128::from(low) | u128::from(high) << 64).to_le_bytes()
 }
 
-/// Computes the fingerprint of each location of a frame. `mappings` has the table's id for each mapping that they use.
+/// Computes the 128-bit content hash of each location in one encoded profile (`frame`). `mappings` translates the profile's mapping ids to
+/// those of the symbol table.
 pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> {
     let strings: Vec<Fingerprint> = frame.strings.iter().map(|text| of(text.as_bytes())).collect();
     let functions: Vec<Fingerprint> = (frame.functions.iter())

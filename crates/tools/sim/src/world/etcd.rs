@@ -221,7 +221,7 @@ impl Link {
     }
 }
 
-/// Removes the lists of ring tokens from the debug text of a transaction, to keep the trace readable.
+/// Removes the long lists of hash ring positions (tokens) from the debug text of an etcd transaction, to keep the trace readable.
 fn without_tokens(writes: &str) -> String {
     let mut text = String::new();
     let mut depth = 0;

@@ -55,7 +55,8 @@ impl Objects {
         keys
     }
 
-    /// Whether the delete whose request contains `tag` has the object `name`.
+    /// Whether the folder of a delete request has an object called `name`. The request is found by the unique text `tag` in its stored
+    /// `request.json`.
     pub(crate) fn has_delete_object(&self, tenant: &str, tag: &str, name: &str) -> bool {
         self.below(&format!("tenants/{tenant}/deletes/")).any(|(key, object)| {
             key.strip_suffix("request.json").is_some_and(|folder| {
