@@ -280,8 +280,8 @@ async fn a_cache_that_is_too_small_costs_only_the_sums_that_do_not_fit() {
     let fleet = Fleet { services: 8, stacks: 200, ..SMALL };
     let mut large = World::new(fleet).await;
     let all = large.refresh("{}", 0).await;
-    // The result cache gets five eighths of the configured cache size.
-    let needed_bytes = large.metric("result_cache_bytes") / 5 * 8;
+    // The result cache gets four ninths of a cache of this size.
+    let needed_bytes = large.metric("result_cache_bytes") / 4 * 9;
     for quarters in [3, 2, 1] {
         let mut world = World::new(Fleet { cache_bytes: needed_bytes / 4 * quarters, ..fleet }).await;
         world.refresh("{}", 0).await;
@@ -290,7 +290,7 @@ async fn a_cache_that_is_too_small_costs_only_the_sums_that_do_not_fit() {
             let summed = world.refresh("{}", 0).await;
             assert!((missing..=missing + 2).contains(&summed), "{summed} of {all} with {quarters} quarters");
         }
-        assert!(world.metric("result_cache_bytes") <= world.fleet.cache_bytes / 8 * 5);
+        assert!(world.metric("result_cache_bytes") <= world.fleet.cache_bytes.div_ceil(9) * 4 + 4);
     }
 }
 
@@ -300,8 +300,8 @@ async fn half_the_memory_costs_at_most_two_and_a_half_times_the_work_also_beyond
     let mut fleet = Fleet { services: 8, offer_bytes: 3 << 20, ..SMALL };
     let mut large = World::new(fleet).await;
     large.refresh("{}", 15).await;
-    // The result cache gets five eighths of the configured cache size.
-    fleet.cache_bytes = large.metric("result_cache_bytes") / 5 * 9;
+    // The result cache gets four ninths of a cache of this size.
+    fleet.cache_bytes = large.metric("result_cache_bytes") / 2 * 5;
     let mut work = Vec::new();
     for _ in 0..4 {
         let mut world = World::new(fleet).await;

@@ -384,7 +384,7 @@ async fn profiles_that_no_rollup_covers_are_read_once() {
 #[tokio::test(start_paused = true)]
 async fn a_full_cache_makes_room_for_the_latest_range() {
     let world = World::new(&[block(1, LARGE, true)]).await;
-    let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(17 << 20), ..Default::default() });
+    let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(12_000_000), ..Default::default() });
     let mut queries = 0;
     // Give each query a unique filter that changes nothing. Otherwise it would reuse the cached sums of an earlier query and read no
     // samples.
@@ -428,7 +428,7 @@ async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
 /// Data that does not fit into the cache is fetched for each query, for all services together.
 #[tokio::test(start_paused = true)]
 async fn a_small_cache_takes_as_few_rounds() {
-    let config = StoreGatewayConfig { cache_bytes_max: ByteSize(300_000), ..StoreGatewayConfig::default() };
+    let config = StoreGatewayConfig { cache_bytes_max: ByteSize(200_000), ..StoreGatewayConfig::default() };
     for shape in [SMALL, LARGE] {
         check_with(config.clone(), &[block(1, shape, true)], (0, 360), ROUNDS_MAX).await;
         check_with(config.clone(), &[block(1, shape, true)], (7, 181), ROUNDS_MAX).await;
