@@ -39,7 +39,7 @@ pub(crate) fn is_recognised(text: &str) -> bool {
     }
     match Event::read(first) {
         Some(event) if event.frame.is_some() => true,
-        // Without a timestamp, only the frames distinguish an event from a sentence with a colon.
+        // If the first line has no timestamp, it could be any sentence with a colon. Treat it as an event only if a stack frame follows.
         Some(event) => match lines.next().filter(|line| line.starts_with([' ', '\t'])) {
             Some(line) => frame(line).is_some() || (event.has_time && Event::read(line).is_some()),
             None => event.has_time,
@@ -57,11 +57,12 @@ fn is_record(line: &str) -> bool {
 struct EventStacks {
     /// Number of events per stack.
     events: Stacks,
-    /// Sum of the periods per stack, if the events state them.
+    /// For each stack, the sum of its events' periods: the nanoseconds, cycles or other units that the events represent. `None` if the
+    /// output does not include periods.
     periods: Option<Stacks>,
 }
 
-/// Decodes the series of every kind of event.
+/// Decodes the output of `perf script` into separate series for each kind of event, such as `cycles` or `cpu-clock`.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
     let mut skipped = SkippedParts::default();
@@ -91,7 +92,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         let key = (event.kind, event.period.is_some());
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&key) {
             return Err(FormatError::malformed(format!(
-                "the perf script output has more than {KINDS_MAX} kinds of events"
+                "the perf script output has more than {KINDS_MAX} kinds of events, which is the limit: record fewer kinds"
             )));
         }
         let kind = kinds.entry(key).or_insert_with(|| {
@@ -104,7 +105,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
     }
     if kinds.is_empty() {
-        return Err(FormatError::malformed("the perf script output has no events"));
+        return Err(FormatError::malformed("the perf script output has no events: check that `perf record` captured samples"));
     }
     let period_ns = sampling_period_ns(text).or(source.period_ns());
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
@@ -135,7 +136,7 @@ fn add(stacks: &mut Stacks, program: &str, frames: &[Frame<'_>], value: i64) -> 
     stacks.add(node, value)
 }
 
-/// A profile's name, its header, its stacks, and the factor for their values.
+/// One profile to build from perf events: its name, its header, its stacks, and the factor by which the stacks' values are multiplied.
 type Measure = (&'static str, ProfileHeader, Stacks, i64);
 
 fn measures(
@@ -151,12 +152,13 @@ fn measures(
         ("cpu-clock" | "task-clock", Some(periods)) => {
             Ok(vec![(cpu.name, cpu.head(source, Some(period_ns.unwrap_or(1))).0, periods, 1)])
         }
-        // Without periods, these are plain CPU samples, as in folded stacks.
+        // If the output does not include periods, treat each event as one CPU sample, as in the folded-stacks format.
         ("cpu-clock" | "task-clock" | "cycles" | "cpu-cycles", None) => {
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // A tracepoint is simply counted. Other events also get a sample count, which shows how reliable their sums are.
+        // For a tracepoint, store only the number of events. For other events, store the number of samples beside the sum of their periods,
+        // because it shows how reliable that sum is.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());
@@ -188,7 +190,7 @@ fn frame(line: &str) -> Option<Frame<'_>> {
     u64::from_str_radix(address.trim_start_matches("0x"), 16).ok()?;
     let rest = rest.trim();
     let (symbol, binary) = match in_brackets(rest) {
-        // Without a space before it, the bracket is a parameter list, as in `f(int)`.
+        // The parentheses name the binary only if a space precedes them. Otherwise they are a parameter list, as in `f(int)`.
         Some((symbol, binary)) if symbol.is_empty() || symbol.ends_with(' ') => (symbol.trim_end(), binary),
         _ => (rest, ""),
     };

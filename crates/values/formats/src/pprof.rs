@@ -1,7 +1,7 @@
 //! Handles pprof on `/ingest`: derives the profile's name and repairs the quirks of some SDKs (docs/compatibility/ingest.md#post-ingest).
 //!
-//! A repair appends a field to the message or to a nested one, because the last occurrence of a scalar wins. No object tree is built, and
-//! all other bytes stay unchanged.
+//! A repair overrides a field by appending it again to the encoded message, because in protobuf the last occurrence of a scalar field wins.
+//! The message is never fully decoded, and all other bytes stay unchanged.
 
 use std::collections::HashMap;
 
@@ -49,13 +49,12 @@ pub fn is_average(aggregation: &str) -> bool {
 /// Derives the `__name__` of a profile from its sample types, for clients that send no name. `message` must be uncompressed.
 ///
 /// # Errors
-/// If the bytes are not a pprof message. The error describes them, if they are recognised.
+/// If the bytes are not a pprof message. If they are recognised as something else, such as an HTML page, the error says so.
 pub fn derive_profile_name(message: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(message)?.name(None))
 }
 
-/// Moves a profile's timestamp from the end of its period to the start, if `is_late(time_ns,
-/// duration_ns)` returns true.
+/// Moves a profile's timestamp from the end of the profiled interval to its start, if `is_late(time_ns, duration_ns)` returns true.
 pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) -> bool) -> Result<(), DecodeError> {
     let ProfileFields { time_ns, duration_ns, .. } = parts(message)?;
     if is_late(time_ns, duration_ns) {
@@ -88,8 +87,8 @@ pub(crate) fn series(
         append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
     }
     let Declarations { states, is_cumulative } = parts.declarations(&name, types, source);
-    // The heap and lock profiles of SDKs have no duration, so use that of the request. Cumulative
-    // values are excluded, because they cover an unknown, longer time.
+    // The heap and lock profiles of SDKs have no duration, so use the duration of the request's time range. Do not do this for cumulative
+    // values, because they cover an unknown, longer time.
     if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
         append_field(&mut message, 10, FieldValue::Int(source.duration_ns() as u64));
     }
@@ -107,7 +106,7 @@ struct Declarations {
     is_cumulative: bool,
 }
 
-/// The fields of a pprof message that naming and repairs need.
+/// The fields of a pprof message that are needed to derive the profile's name and to repair the quirks of SDKs.
 #[derive(Debug, Default)]
 struct ProfileFields<'a> {
     texts: Vec<&'a [u8]>,
@@ -248,7 +247,7 @@ struct Repair<'a> {
     files: bool,
     /// Also rename functions whose file has an absolute path.
     absolute_files: bool,
-    /// Give each function the id of the location at the same position.
+    /// If true, overwrite the id of the n-th function with the id of the n-th location.
     ids: bool,
     /// Replace dashes in sample type names with underscores.
     dashes: bool,
@@ -318,7 +317,7 @@ fn with_field(part: &[u8], field: u32, number: u64) -> Vec<u8> {
 /// Strings to append to the message's string table.
 struct AppendedStrings {
     texts: HashMap<Vec<u8>, u64>,
-    /// Index of the new function name, by the string indexes of the file and the old name.
+    /// Maps the string indexes of a function's file and old name to the string index of its new name.
     functions: HashMap<(u64, u64), u64>,
     first: u64,
     order: Vec<Vec<u8>>,

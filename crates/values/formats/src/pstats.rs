@@ -1,7 +1,7 @@
 //! Decodes the files that Python's cProfile and yappi write for the module `pstats`.
 //!
-//! A file is one dictionary. Its keys are `(file, line, function)`, and its values `(primitive calls, calls, own seconds, total seconds,
-//! callers)`. [`call_graph`](crate::call_graph) estimates the stacks.
+//! A file is one dictionary. Its keys are `(file, line, function)`, and its values are `(primitive calls, calls, self seconds, total
+//! seconds, callers)`. The file records only pairs of caller and callee, so [`call_graph`](crate::call_graph) estimates the full stacks.
 
 mod marshal;
 
@@ -20,8 +20,8 @@ pub(crate) fn is_recognised(body: &[u8]) -> bool {
     matches!(body, [b'{' | 0xfb, b'0'] | [b'{' | 0xfb, b')' | 0xa9, 3, ..] | [b'{' | 0xfb, b'(' | 0xa8, 3, 0, 0, 0, ..])
 }
 
-/// Decodes a pstats file into one series. The file does not name its clock, so the type is
-/// wall-clock time unless the request specifies CPU time.
+/// Decodes a pstats file into one series. The file does not say which clock was measured. The profile type is therefore wall-clock time,
+/// unless the request specifies CPU time.
 pub(crate) fn series(
     body: &[u8],
     source: &RequestParams,
@@ -50,8 +50,8 @@ struct Reader<'a> {
     functions: Vec<Function>,
     known: HashMap<Function, usize>,
     graph: CallGraph,
-    /// Maximum number of calls. Without it, functions that share one dictionary of callers could
-    /// yield far more calls than the file has bytes.
+    /// Maximum number of (caller, callee) pairs to read. Many functions can refer to the same dictionary of callers, so without a limit a
+    /// small file could yield a huge number of pairs.
     calls_max: usize,
 }
 
@@ -88,7 +88,8 @@ impl<'a> Reader<'a> {
             let (count, weight) = match self.document.items(*costs) {
                 Some([count, _, _, weight]) => (count.number()?, weight.number()? * SECOND_NS as f64),
                 Some(_) => return None,
-                // The module `profile` records only how often a function was called.
+                // For each caller, Python's module `profile` records only the number of calls. Estimate the caller's part of the time from
+                // its share of the calls.
                 None => costs.number().map(|count| (count, total * count / calls.max(1.0)))?,
             };
             known_calls += count;
@@ -96,7 +97,8 @@ impl<'a> Reader<'a> {
             self.graph.calls.push(Call { caller, callee, weight });
         }
         if calls > known_calls {
-            // Within a call cycle, the times of the callers overlap and can exceed the total.
+            // Attribute the remaining time to calls from unknown callers. In a call cycle, the times of the known callers overlap and can
+            // exceed the total, so keep a small minimum.
             self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
         }
         Some(())

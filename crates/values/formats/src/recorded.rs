@@ -12,8 +12,7 @@ const WALL: &str = "wall:wall:nanoseconds";
 const GOROUTINES: &str = "goroutines:goroutine:count";
 const IN_USE: &str = "memory:inuse_space:bytes";
 
-/// The test cases: file name, profile type, expected total, a function, and the expected self cost
-/// of that function.
+/// The test cases. Each has a file name, a profile type, the expected total, a function name, and the expected self value of that function.
 const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
     ("callgrind.out.gz", "callgrind:instructions:count", 18_259_998, "small", 700_011),
     ("callgrind.out.gz", "callgrind:data_writes:count", 2_012_115, "fib", 5 + 7886),

@@ -1,4 +1,5 @@
-//! Collects stacks that have several values or labels, as the heap and goroutine profiles in text form do. Equal rows are merged.
+//! Collects the samples of profiles in which a stack has several values or labels, such as Go's heap and goroutine profiles in text form.
+//! Samples with the same stack and labels are merged.
 
 use std::collections::HashMap;
 

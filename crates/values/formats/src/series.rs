@@ -11,8 +11,8 @@ use crate::DecodeLimits;
 pub struct DecodedBody {
     /// The series to store.
     pub series: Vec<PushSeries>,
-    /// Empty profiles for the types that the body measures without having samples. They record that a process was idle, and the response
-    /// does not count them.
+    /// An empty profile for each profile type that was recorded but has no samples in the body. These profiles show that the process was
+    /// idle. The response does not count them as stored.
     pub idle: Vec<PushSeries>,
     /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
@@ -26,8 +26,8 @@ impl From<Vec<PushSeries>> for DecodedBody {
     }
 }
 
-/// The series that are decoded from one file. Their total size is limited, because each thread or
-/// event gets its own copy of shared stacks, which can multiply the size of a small file.
+/// The series that are decoded from one file, with a limit on their total size. The limit is needed because each thread or event kind gets
+/// its own copy of shared stacks. A small file could otherwise decode to a huge result.
 #[derive(Debug)]
 pub(crate) struct SeriesList {
     series: Vec<PushSeries>,
@@ -36,8 +36,8 @@ pub(crate) struct SeriesList {
 }
 
 impl SeriesList {
-    /// The series of a file may total this many times the size limit of one profile, but no more
-    /// than the size limit of a body.
+    /// All series of one file together may be this many times as large as the size limit of one profile. The size limit of a request body
+    /// also applies to them.
     const PER_PROFILE_MAX: usize = 8;
 
     pub(crate) fn new(limits: DecodeLimits) -> Self {
@@ -83,12 +83,12 @@ pub struct RawProfile {
     pub id: String,
 }
 
-/// The data of a profile.
+/// The data of a pushed profile: either pprof bytes, or tables that were decoded from another format.
 #[derive(Clone, Debug)]
 pub enum Content {
     /// A pprof message, gzip or plain.
     Pprof(Bytes),
-    /// Tables that were decoded from another format.
+    /// A profile that was decoded from a format other than pprof, as in-memory tables of samples and symbols.
     Tables(Box<Tables>),
 }
 
@@ -107,7 +107,8 @@ impl Content {
         }
     }
 
-    /// The size as sent, or for tables their estimated size as a pprof message.
+    /// Returns the profile's size in bytes. For pprof, it is the size as sent. For another format, it is the estimated size after
+    /// conversion to pprof.
     pub fn bytes(&self) -> u64 {
         match self {
             Self::Pprof(bytes) => bytes.len() as u64,
@@ -115,7 +116,8 @@ impl Content {
         }
     }
 
-    /// A hash that is equal for equal content in the same encoding.
+    /// Returns a hash of the profile's data. Two profiles have the same hash if they have the same content and arrived in the same
+    /// encoding.
     pub fn hash(&self) -> u128 {
         match self {
             Self::Pprof(bytes) => xxh3_128(bytes),

@@ -1,4 +1,5 @@
-//! Tracks the parts of a body that are not stored. They are reported to the client and recorded with the tenant's rejections.
+//! Tracks the parts of a request body that are not stored. They are reported to the client, and added to the tenant's list of recently
+//! refused data.
 
 /// Collects messages about the parts of one body that were skipped. Usually empty.
 #[derive(Clone, Debug, Default)]

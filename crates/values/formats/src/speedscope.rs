@@ -1,7 +1,7 @@
 //! Decodes speedscope JSON: evented or sampled profiles over a shared list of frames (docs/compatibility/ingest.md#post-ingest).
 //!
-//! The file states its unit, so weights are exact and are not scaled by the sample rate. The exception is the unit `none`, which counts
-//! samples whose period comes from the request.
+//! The file states the unit of its sample weights, so they are used as they are and not scaled by the sample rate. The exception is the
+//! unit `none`. Its weights are sample counts, and the sampling period comes from the request.
 
 mod evented;
 mod samples;
@@ -21,13 +21,13 @@ use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
-/// The JSON may be this many times larger than the size limit of the resulting pprof.
+/// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of profiles that differ in name or type. Each becomes a separate series.
 const PROFILES_MAX: usize = 1000;
 const ALLOCATIONS: &str = "allocations";
-/// Pseudo-frames that dotnet-trace and PerfView put at the leaf of every stack. They are omitted,
-/// because they would get all of the self cost.
+/// Pseudo-frames that dotnet-trace and PerfView put at the leaf of every stack. They are omitted, because otherwise no real function would
+/// have a self value.
 const PSEUDO_FRAMES: [&str; 3] = ["CPU_TIME", "UNMANAGED_CODE_TIME", "BLOCKED_TIME"];
 
 #[derive(Debug, Deserialize)]
@@ -90,8 +90,8 @@ impl Profile<'_> {
         self.start.unwrap_or_default().0
     }
 
-    /// The unit of the weights. The format has no unit for allocations, so memory profilers write
-    /// `none`, which otherwise means CPU samples.
+    /// Returns the unit of the sample weights. The format has no unit for allocation counts, so memory profilers write `none`, which
+    /// normally means CPU samples. The name in `exporter` distinguishes the two cases.
     fn unit(&self, exporter: &str) -> &str {
         let unit = self.unit.0.trim();
         let is_count = unit.is_empty() || unit.eq_ignore_ascii_case("none");
@@ -118,7 +118,8 @@ struct Measure {
 }
 
 impl Measure {
-    /// Chooses the type from the file's unit. The type `stated` from the request's name is used only if it has a matching unit.
+    /// Chooses the profile type from the unit in the file. `stated` is the type that the request gives as a suffix of the application name.
+    /// It is used only if its unit matches the file's.
     fn of(unit: &str, stated: Option<SuffixProfileType>, source: &RequestParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
@@ -177,7 +178,7 @@ impl Measure {
     }
 }
 
-/// The period and time range of the profiles with one name, in nanoseconds.
+/// The sampling period and the time range of all speedscope profiles that share a name, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Timing {
     period: i64,
@@ -232,7 +233,7 @@ pub(crate) fn series(
             None if group < PROFILES_MAX => groups.push(vec![(measure, profile)]),
             None => {
                 return Err(FormatError::malformed(format!(
-                    "the speedscope file has more than {PROFILES_MAX} different profiles"
+                    "the speedscope file has more than {PROFILES_MAX} different profiles, which is the limit: split it into several files"
                 )));
             }
         }
@@ -269,15 +270,15 @@ fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 
-/// Maps the file's frames to frame ids in the current group's stacks, so that each name is looked up only once.
+/// Maps the frame indexes of the file to the frame ids of the series that is being built, so that each frame name is looked up only once.
 struct Frames<'a> {
     frames: &'a [Frame<'a>],
-    /// The frame id of each file frame; 0 = not used yet.
+    /// For each frame of the file, its id in the stacks that are being built. 0 = not used yet.
     known: Vec<u32>,
 }
 
 impl Frames<'_> {
-    /// Clears the ids. Call it before switching to another [`Stacks`].
+    /// Forgets all frame ids. Call it before switching to another [`Stacks`], because each of those assigns its own ids.
     fn reset(&mut self) {
         self.known.clear();
         self.known.resize(self.frames.len(), 0);

@@ -1,7 +1,8 @@
-//! Decodes the JSON output of Ruby's stackprof. The key `raw` holds complete stacks. By default stackprof omits it, and only functions and
-//! their call edges are known.
+//! Decodes the JSON output of Ruby's stackprof. The key `raw` holds complete stacks. By default stackprof omits it, and then only functions
+//! and their direct callees are known.
 //!
-//! Time is samples × interval, as stackprof itself reports it. The same holds for allocations, because it samples every nth one.
+//! A value is the number of samples times the sampling interval, as in stackprof's own reports. This also holds for allocations, where an
+//! interval of n means that every nth allocation is sampled.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -15,11 +16,11 @@ use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
-/// The JSON may be this many times larger than the size limit of the resulting pprof.
+/// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
 /// The default sampling interval of the time modes, in microseconds.
 const INTERVAL_US: f64 = 1000.0;
-/// The cost of a function is split over at most this many lines.
+/// Maximum number of source lines over which the self value of one function is split.
 const LINES_MAX: usize = 256;
 
 #[derive(Debug, Deserialize)]
@@ -77,8 +78,8 @@ impl Frame<'_> {
         SourcePosition { function, file: &self.file.0, start_line, line }
     }
 
-    /// Adds the function's self value below `caller`, split over its source lines in proportion to
-    /// their self samples.
+    /// Adds the function as a child of the node `caller`. The function's self value is split over its source lines, in proportion to the
+    /// self samples of each line.
     fn add_by_lines(
         &self,
         caller: u32,
@@ -99,7 +100,7 @@ impl Frame<'_> {
     }
 }
 
-/// Decodes one series, whose type follows from `mode`.
+/// Decodes a stackprof file into one series. The file's `mode` determines the profile type.
 pub(crate) fn series(
     body: &[u8],
     source: &RequestParams,
@@ -212,7 +213,8 @@ fn add_estimated_stacks(
                 break;
             }
             path.push(id);
-            // Mark the path as visited, so that a cycle of callers is attached to the root.
+            // Record the function under the root for now. If its chain of callers forms a cycle, the walk then stops here, and the cycle is
+            // attached to the root.
             made.insert(id, ROOT);
             next = callers.get(&id).map(|(_, caller)| *caller).filter(|caller| frames.contains_key(caller));
         }

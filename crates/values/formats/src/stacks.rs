@@ -22,25 +22,27 @@ struct Node {
     parent: u32,
     frame: u32,
     depth: u32,
-    /// The head of this node's child list; `sibling` is the link. [`ROOT`] ends a list, because it is never a child.
+    /// The first child of this node. Further children are linked through `sibling`. [`ROOT`] marks the end of the list, because the root is
+    /// never a child.
     child: u32,
     sibling: u32,
     value: i64,
 }
 
-/// Accumulates stacks and converts them to [`Tables`]. The limits of the resulting profile also bound its memory.
+/// Accumulates stacks and converts them to [`Tables`]. It enforces the limits for the resulting profile while it grows, so its memory is
+/// bounded too.
 #[derive(Debug)]
 pub(crate) struct Stacks {
     limits: DecodeLimits,
     nodes: Vec<Node>,
-    /// The children that do not fit into their parent's list, by parent and frame.
+    /// The children that do not fit into their parent's linked list, keyed by parent node and frame id.
     children: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
     pub(crate) frames: FrameTable,
     stacks: usize,
     /// Total depth of all stacks.
     locations: usize,
-    /// The previous folded stack. `last_nodes` has the end offset and node of each of its frames, because consecutive stacks often share a
-    /// prefix.
+    /// The text of the folded stack that was added last. `last_nodes` holds the end offset and the tree node of each of its frames.
+    /// Consecutive stacks often share a prefix, whose nodes can then be reused.
     last: Vec<u8>,
     last_nodes: Vec<(usize, u32)>,
 }
@@ -65,7 +67,8 @@ impl Stacks {
         }
     }
 
-    /// Returns the child node of `parent` for a frame. At the depth limit it returns `parent`, which truncates the stack at the leaf.
+    /// Returns the child node of `parent` for a frame name. At the depth limit it returns `parent` itself, so a stack that is too deep
+    /// loses its innermost frames.
     pub(crate) fn child(&mut self, parent: u32, frame: &[u8]) -> Result<u32, DecodeError> {
         let frame = self.frame(frame)?;
         self.child_by_frame_id(parent, frame)
@@ -134,7 +137,8 @@ impl Stacks {
     /// Adds a folded stack: root first, with frames separated by `;`.
     pub(crate) fn add_folded(&mut self, stack: &[u8], value: i64) -> Result<(), DecodeError> {
         let same = common_prefix(&self.last, stack);
-        // A frame in the common prefix can be reused only if it also ends there in the new stack.
+        // The common prefix may end in the middle of a frame name, as in `a;bc` and `a;bcd`. Reuse a frame only if its name ends at the
+        // same offset in the new stack.
         let ends_at = |text: &[u8], end: usize| text.get(end).is_none_or(|byte| *byte == b';');
         let mut known = self.last_nodes.partition_point(|(end, _)| *end <= same);
         if known > 0 && !ends_at(stack, self.last_nodes[known - 1].0) {
@@ -154,7 +158,7 @@ impl Stacks {
         self.add(node, value)
     }
 
-    /// Converts to tables, multiplying each value by `factor`. `None` if there are no stacks.
+    /// Converts the stacks to the tables of a profile, multiplying each value by `factor`. Returns `None` if there are no stacks.
     pub(crate) fn into_tables(self, head: &ProfileHeader, factor: i64) -> Result<Option<Tables>, FormatError> {
         self.into_tables_with_divisor(head, factor, 1)
     }

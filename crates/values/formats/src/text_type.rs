@@ -1,18 +1,19 @@
-//! Derives the profile type from the suffix of the application name, for formats that carry no type
+//! Derives the profile type from the suffix of the application name, as in `shop.cpu`, for formats that carry no type
 //! (docs/compatibility/ingest.md#post-ingest).
 
 use flamelake_pprof::ProfileHeader;
 
 use crate::{FormatError, RequestParams};
 
-/// The profile type that a name suffix selects.
+/// The profile type that is selected by a suffix of the application name, such as `cpu` in `shop.cpu`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SuffixProfileType {
     /// The value of the label `__name__`.
     pub(crate) name: &'static str,
     kind: &'static str,
     unit: &'static str,
-    /// For time profiles, the sample type after counts have been scaled to nanoseconds.
+    /// For a profile that measures time, the name of the sample type that applies once its sample counts have been converted to
+    /// nanoseconds. `None` for other profiles.
     pub(crate) scaled: Option<&'static str>,
 }
 
@@ -60,7 +61,8 @@ impl SuffixProfileType {
         }
     }
 
-    /// Returns the profile's header and the factor for its values. For time profiles, `scale` is the number of nanoseconds per count.
+    /// Returns the profile's header, and the factor by which its values must be multiplied. For a profile that measures time, `scale` is
+    /// the number of nanoseconds that one sample represents.
     pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHeader, i64) {
         let sample_types = vec![(self.kind.to_owned(), self.unit.to_owned())];
         let mut head = ProfileHeader { sample_types, ..source.head() };

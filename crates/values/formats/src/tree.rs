@@ -1,5 +1,5 @@
-//! Decodes the binary prefix trees `trie`, whose nodes are bytes of folded stacks, and `tree`, whose nodes are frames
-//! (docs/compatibility/ingest.md#post-ingest).
+//! Decodes the binary formats `trie` and `tree` (docs/compatibility/ingest.md#post-ingest). In a `trie`, each node holds a piece of the
+//! text of a folded stack. In a `tree`, each node is one stack frame.
 //!
 //! Both consist of records `varint(len) name varint(value) varint(children)` in pre-order.
 
@@ -8,8 +8,8 @@ use flamelake_pprof::reader::Reader;
 use crate::stacks::{ROOT, Stacks};
 use crate::{DecodeLimits, Format, FormatError};
 
-/// Maximum total length of the frame names that are looked up for one trie. In a small body, many
-/// keys can share one long prefix, and each of them repeats the lookup.
+/// Maximum total length of the frame names that are looked up while one trie is decoded. It bounds the CPU time: many stacks in a small
+/// body can share one long prefix, which is looked up again for each of them.
 const TRIE_FRAME_BYTES_MAX: usize = 256 << 20;
 
 /// An encoded node.
@@ -41,7 +41,8 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
     if reader.is_empty() {
         return Ok(stacks);
     }
-    // Nodes that still have unread children. Beyond the depth limit a child maps to its parent's node, but each level still needs an entry.
+    // The nodes that still have unread children, each with the number of those children. Beyond the depth limit, a child is merged into its
+    // parent's node, but it still needs an entry here to count its own children.
     let mut open = vec![(ROOT, record(&mut reader, Some(limits))?.children)];
     while let Some((parent, left)) = open.last_mut() {
         if *left == 0 {
@@ -62,16 +63,17 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
 
 /// A trie node that still has unread children.
 struct OpenNode {
-    /// Length of the node's key. `complete` is the length of its prefix that consists of complete frames, each followed by `;`.
+    /// The length of the node's key, which is the folded-stack text from the root to this node. `complete` is the length of the key up to
+    /// and including its last `;`.
     key: usize,
     complete: usize,
-    /// The stack node of the last complete frame.
+    /// The node in the resulting tree of stacks for the last complete frame name in the key.
     node: u32,
     children: u64,
 }
 
-/// Decodes the format `trie`. Each node appends bytes to its parent's key and may end in the middle of a frame. A key with a value is a
-/// folded stack. The input may end between any two nodes.
+/// Decodes the format `trie`. A node's *key* is its parent's key followed by the node's own bytes, so it can end in the middle of a frame
+/// name. The key of a node that has a value is a folded stack. Input that ends early is accepted if it ends between two nodes.
 pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, body.len());
     let mut reader = Reader::new(body);
@@ -127,8 +129,8 @@ fn value(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Detects a body that consists entirely of tree records. Trees and tries have the same layout, but only the names in a trie contain the
-/// frame separator.
+/// Returns the format `tree` or `trie` if the whole body consists of valid records of these formats. Both have the same record layout, but
+/// only the names in a trie contain the frame separator `;`.
 pub(crate) fn format(body: &[u8]) -> Option<Format> {
     let mut reader = Reader::new(body);
     let mut open = 1_u64;

@@ -11,7 +11,8 @@ use crate::FormatError;
 
 /// Maximum number of nested compression layers.
 const LAYERS_MAX: usize = 3;
-/// Bounds of the Zstandard window as powers of two. Every decoder supports the minimum, and the `zstd` tool accepts the maximum by default.
+/// The lower and upper bound for the size of the Zstandard window, as base-2 logarithms. Every decoder supports the lower bound, and the
+/// `zstd` tool accepts the upper bound by default.
 const WINDOW_LOG_MIN: u32 = 23;
 const WINDOW_LOG_MAX: u32 = 27;
 

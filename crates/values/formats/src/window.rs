@@ -1,18 +1,17 @@
-//! Shifts the timestamps of an old or future recording into the tenant's ingestion window, and
-//! warns the client.
+//! Shifts the timestamps of a recording that is too old or in the future, and warns the client. The new timestamps are in the tenant's
+//! ingestion window, the range of times that the server accepts.
 //!
-//! People upload files long after they were recorded, and those files would otherwise be rejected.
-//! All profiles of a recording are shifted by the same amount, so rates stay correct. Only the last
-//! profile has to be within the window, because ingestion accepts or rejects a recording as a
-//! whole.
+//! People upload files long after they were recorded, and those files would otherwise be rejected. All profiles of a recording are shifted
+//! by the same amount, so rates stay correct. Only the last profile has to be within the window, because ingestion accepts or rejects a
+//! recording as a whole.
 
 use flamelake_model::describe_duration;
 use flamelake_pprof::Tables;
 
 use crate::{Content, DecodeLimits, DecodedBody};
 
-/// Shifts profiles that are too old or too far in the future, and adds a warning. pprof messages
-/// are not shifted, so ingestion rejects them.
+/// Shifts the timestamps of profiles that are too old or too far in the future, and adds a warning. Profiles that arrived as pprof are not
+/// shifted, so ingestion rejects them later.
 pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: DecodeLimits) {
     let profiles = decoded.series.iter_mut().chain(&mut decoded.idle).flat_map(|series| &mut series.profiles);
     let (mut all, ids): (Vec<&mut Tables>, Vec<&mut String>) = profiles
@@ -24,7 +23,7 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let starts = || all.iter().map(|tables| tables.time_ns());
     let Some((first, last)) = starts().min().zip(starts().max()) else { return };
     let end = all.iter().map(|tables| tables.time_ns().saturating_add(tables.duration_ns())).fold(last, i64::max);
-    // Leave a margin to the age limit, because ingestion checks the age again a moment later.
+    // Stay slightly below the maximum age, because ingestion checks the age again a moment later.
     let age_ns = limits.age_max_ns - limits.age_max_ns / 60;
     let oldest = if age_ns == 0 { i64::MIN } else { now_ns.saturating_sub(age_ns) };
     let newest = if limits.ahead_max_ns == 0 { i64::MAX } else { now_ns.saturating_add(limits.ahead_max_ns) };

@@ -1,8 +1,8 @@
-//! The coverage query, which reports when each process pushed profiles and how long they lasted. This module also defines its partial
-//! results and merges them.
+//! The coverage query, which reports when each process pushed profiles and how long those profiles lasted. This module also defines its
+//! partial results and merges them.
 //!
-//! Rates and averages are computed from the coverage (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them
-//! all to the querier, so they are summarised. Time is divided into *cells* of a fixed length. Two pushes of a process share a push summary
+//! Rates and averages are computed from this information (docs/design/queries.md#rates-and-averages). A month has too many pushes to send
+//! them all to the querier, so they are summarised. Time is divided into *cells* of a fixed length. Two pushes of a process share a summary
 //! if they are in the same cell and no gap of more than [`SILENCE_MAX_MS`] separates them. The summaries therefore depend only on the
 //! pushes, not on where they are stored.
 
@@ -11,34 +11,40 @@ use crate::selection::Selection;
 use crate::sorted::merge_sorted;
 use crate::{Labels, ProfileId};
 
-/// The longest gap between two profiles that is never treated as a pause of the process.
+/// A gap of up to this length between two profiles of a process still counts as continuous profiling. Only a longer gap can count as a
+/// pause.
 pub const SILENCE_MAX_MS: i64 = 120_000;
 
-/// The label that marks a *pool*: processes of one service that profile continuously and are reported as a single process. The label's
-/// value is the pool's weight: the time that its profiles represent, in millionths of their duration.
+/// The label that marks a *pool*: a set of continuously profiled processes of one service that is reported as a single process.
+///
+/// The label's value is the pool's weight times 1,000,000. The weight is the time that the profiles represent, divided by the time that
+/// they measured. For example, it is 1 if there are no gaps between the profiles.
 pub const POOL_LABEL: &str = "__pool__";
-/// The value of [`POOL_LABEL`] for a weight of 1.
+/// The factor by which the weight of a pool (several processes that are reported as one) is multiplied to get the value of [`POOL_LABEL`].
+/// A weight of 1 is stored as 1,000,000.
 pub const POOL_UNIT: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type Group = Vec<Option<String>>;
 
-/// A validated query for the pushes of processes.
+/// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
 pub struct CoverageQuery {
-    /// The profiles to sum. Matchers on sample labels restrict the sums, but not the list of pushes: a push without a matching series is
-    /// reported with a sum of 0.
+    /// The profiles to sum. A matcher on a sample label, such as a thread name, affects only the sums. A push whose samples do not match is
+    /// still listed, with a sum of 0.
     pub selection: Selection,
     /// The ids of the profiles to read. If the list is empty, all profiles are read.
     pub profile_ids: Vec<ProfileId>,
     /// Label names to group the sums by.
     pub group_by: Vec<String>,
-    /// The length of a time cell in milliseconds, at least 1. No push summary crosses a multiple of this length.
+    /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is at least 1. Cells
+    /// start at multiples of this length, and a summary never includes pushes from two cells.
     pub cell_ms: i64,
-    /// The label names that are known so far to belong to samples and not to processes.
+    /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
+    /// series is identified.
     pub sample_labels: SampleLabels,
-    /// Whether processes that profile continuously may be reported as [pools](POOL_LABEL). Applies only if the query selects and groups by
-    /// service alone.
+    /// Whether the continuously profiled processes of a service may be reported as a single process, called a [pool](POOL_LABEL). Applies
+    /// only if the query selects and groups by service alone.
     pub may_pool: bool,
 }
 
@@ -75,8 +81,8 @@ impl PushSummary {
         }
     }
 
-    /// Merges `next` into this summary if both are in the same time cell and no long gap separates them. Returns whether it was merged.
-    /// `next` must not begin before this summary.
+    /// Merges `next` into this summary, and returns whether it did. They are merged if both begin in the same time cell (an aligned
+    /// interval of `cell_ms`) and no long gap separates them. `next` must not begin before this summary.
     #[inline]
     pub fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
         let belongs = next.first_ms.abs_diff(self.first_ms) < (cell_ms - self.first_ms.rem_euclid(cell_ms)) as u64
@@ -92,7 +98,8 @@ impl PushSummary {
     }
 }
 
-/// Sorts push summaries by time, and joins those that are in the same time cell with no long gap between them.
+/// Sorts push summaries by time. Merges those that begin in the same time cell (an aligned interval of `cell_ms`) and have no long gap
+/// between them.
 pub fn join_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
     summaries.dedup_by(|next, summary| summary.absorb(next, cell_ms));
@@ -107,23 +114,23 @@ pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i6
     }
 }
 
-/// Returns the index of the joined push summary that holds the push at `time_ms`.
+/// Returns the index of the summary that includes the push at `time_ms`. The summaries must already be sorted and merged.
 pub fn find_summary(summaries: &[PushSummary], time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
-/// What one process contributed to one group.
+/// The sums of one process's sample values for one combination of group-by label values, with one sum per push summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSums {
     /// The values of the group-by labels.
     pub group: Group,
-    /// Pairs of a push summary's index and the wrapping sum of the group's values in that summary, sorted by index. Summaries that have no
-    /// selected series of the group are omitted.
+    /// Pairs `(index of a push summary, sum)`, sorted by index. The sum covers this group's sample values in the pushes of that summary,
+    /// and wraps on overflow. A summary is omitted if none of its selected series belongs to the group.
     pub sums: Vec<(u32, i64)>,
 }
 
 impl GroupSums {
-    /// Sorts the sums, and adds up those of the same push summary.
+    /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
     pub fn normalise(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
@@ -143,7 +150,7 @@ pub struct ProcessCoverage {
     pub labels: Labels,
     /// The summaries of the process's pushes, joined where possible and sorted by time. Never empty.
     pub summaries: Vec<PushSummary>,
-    /// The process's sums for each group, sorted by group.
+    /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
     pub groups: Vec<GroupSums>,
 }
 
@@ -166,7 +173,8 @@ impl ProcessCoverage {
         self.summaries = summaries;
     }
 
-    /// Updates the summary index of each sum, so that it refers to the summary in `joined` that contains the original one.
+    /// Each sum refers to a push summary by index. After the summaries have been merged into `joined`, this changes each index to that of
+    /// the merged summary.
     fn renumber(&mut self, joined: &[PushSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
             *summary = find_summary(joined, self.summaries[*summary as usize].first_ms) as u32;
@@ -174,22 +182,24 @@ impl ProcessCoverage {
     }
 }
 
-/// The exact result of a [`CoverageQuery`] over some rows.
+/// The result of a [`CoverageQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// The length of a time cell in milliseconds, copied from the query.
+    /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is copied from the
+    /// query.
     pub cell_ms: i64,
-    /// Sample labels that were found but not listed in the query. If there are any, the other fields are empty, and the query must be
-    /// repeated with these labels added.
+    /// Labels that turned out to describe individual samples, but that the query did not list as such. Processes cannot be identified
+    /// correctly without them. If there are any, the other fields are empty, and the query must be repeated with these labels added.
     pub new_sample_labels: SampleLabels,
-    /// Whether any selected series holds states, such as memory in use, either by its profile type or because its client declared so.
+    /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its profile
+    /// type implies this, or its client declared it.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
     pub processes: Vec<ProcessCoverage>,
 }
 
 impl Coverage {
-    /// The memory of one point, which consists of a push summary and a sum.
+    /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
     pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
@@ -215,7 +225,8 @@ impl Coverage {
         });
     }
 
-    /// Counts the points of the result. Each process counts with the number of its push summaries or of its sums, whichever is larger.
+    /// Counts the data points of the result, for checking it against the size limit. For each process, it takes the number of push
+    /// summaries or the number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
         self.processes.iter().map(ProcessCoverage::count_points).sum()
     }

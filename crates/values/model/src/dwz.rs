@@ -2,10 +2,11 @@
 //! inlined functions, into a supplementary file. In an upload, the supplementary file is appended to the file that refers to it
 //! (docs/formats/debuginfo.md#supplementary-files).
 
-/// The magic bytes at the end of an upload that has a supplementary file. They follow the length of that file.
+/// The magic bytes at the very end of an upload that includes a supplementary file. The length of the supplementary file is stored directly
+/// before them.
 const MARK: &[u8; 8] = b"flk-dwz1";
 
-/// A file's reference to its supplementary file.
+/// A debug file's reference to its supplementary file, which holds the debug information that it shares with other programs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SupplementLink {
     /// Where the supplementary file is installed. A relative path starts at the folder of the file that refers to it.
@@ -15,7 +16,8 @@ pub struct SupplementLink {
 }
 
 impl SupplementLink {
-    /// Reads the section `.gnu_debugaltlink`, or else `.debug_sup` of DWARF 5. `section` returns the bytes of a section of the file.
+    /// Reads the reference to a supplementary file from the ELF section `.gnu_debugaltlink`, or else from DWARF 5's `.debug_sup`. The
+    /// callback `section` returns the bytes of the section with a given name.
     pub fn find<'a>(section: impl Fn(&str) -> Option<&'a [u8]>) -> Option<Self> {
         if let Some((path, id)) = section(".gnu_debugaltlink").and_then(split_text) {
             return Some(Self { path, id: hex::encode(id) });

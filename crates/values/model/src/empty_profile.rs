@@ -1,9 +1,10 @@
 //! Series of empty profiles, and the hidden labels that describe the values of a series.
 //!
-//! A sample type without a non-zero value, such as the CPU time of an idle process, is stored as a profile with total 0 and no samples.
-//! Without these empty profiles, rates and averages would keep using the last value of the process. Their series has the label `__empty__`
-//! in place of `__profile_type__`. A query for a profile type therefore never matches it, even in a release that does not support the
-//! label.
+//! If all values of a sample type are 0, as for the CPU time of an idle process, an empty profile is stored. It has no samples and a total
+//! of 0. Without it, rates and averages would keep using the last value of the process.
+//!
+//! A series of empty profiles has the label `__empty__` in place of `__profile_type__`. A query for a profile type therefore never matches
+//! it, even in an older release that does not know the label.
 
 use crate::{Labels, LabelsBuilder, label_name};
 
@@ -12,7 +13,8 @@ pub fn type_of(labels: &Labels) -> Option<&str> {
     labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY))
 }
 
-/// Whether this is one of the hidden labels that describe the values of a series. The API does not return these labels.
+/// Whether `name` is `__empty__`, `__states__` or `__hourly__`. These hidden labels describe how to interpret the values of a series, and
+/// the API does not return them.
 pub fn is_marker(name: &str) -> bool {
     matches!(name, label_name::EMPTY | label_name::STATES | label_name::HOURLY)
 }
@@ -22,12 +24,13 @@ pub fn is_empty_series(labels: &Labels) -> bool {
     labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::EMPTY).is_some()
 }
 
-/// The labels under which the empty profiles of a series are stored.
+/// Returns the labels under which the empty profiles of a series are stored: `__profile_type__` is renamed to `__empty__`.
 pub fn mark(labels: &Labels) -> Labels {
     rename(labels, label_name::PROFILE_TYPE, label_name::EMPTY)
 }
 
-/// The labels that a series would have if its profiles had samples. Match selectors against these.
+/// For a series of empty profiles, renames the label `__empty__` back to `__profile_type__`. Other series are returned unchanged. Match
+/// selectors against the result.
 pub fn unmark(labels: &Labels) -> Labels {
     if is_empty_series(labels) { rename(labels, label_name::EMPTY, label_name::PROFILE_TYPE) } else { labels.clone() }
 }

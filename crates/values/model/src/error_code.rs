@@ -1,6 +1,6 @@
-//! The fixed set of error codes that clients see, and the one error type that is passed between roles.
+//! The fixed set of error codes that clients see, and the one error type that is passed between server roles such as querier and ingester.
 //!
-//! Only `rpc` maps a code to gRPC, Connect and HTTP (docs/compatibility/wire.md#errors).
+//! Only the crate `rpc` maps a code to gRPC, Connect and HTTP (docs/compatibility/wire.md#errors).
 
 use std::fmt;
 
@@ -80,7 +80,7 @@ pub trait HasErrorCode {
     fn code(&self) -> ErrorCode;
 }
 
-/// An error that one role returns to another or to a client: a code, and a message that says what to do.
+/// An error that a server component returns to another component or to a client. It has a code, and a message that says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct StatusError {

@@ -24,8 +24,8 @@ impl FlameGraph {
         Self::from_drawable(view, view.nodes().len())
     }
 
-    /// Lays out a tree whose `count` nodes are numbered from 0, parents first. The bars are visited in the order of the name table, so each
-    /// level is filled from right to left and reversed afterwards.
+    /// Lays out a tree with `count` nodes, which are numbered from 0 with parents first. The name table requires siblings to be visited
+    /// from last to first. Each level is therefore filled from right to left, and reversed afterwards.
     pub(crate) fn from_drawable<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
         let rooms = level_sizes_max(tree, count);
         let mut names = NameTable::new();
@@ -95,11 +95,12 @@ fn finish_level(mut bars: Vec<[i64; 4]>) -> Vec<i64> {
 /// The name table of a flame graph. Names must be added in the order of a depth-first walk that visits siblings from last to first. The
 /// empty name becomes `total`.
 pub(crate) struct NameTable<T> {
-    /// For each name after `total`, the first bar that has it.
+    /// For each name in the table except `total`, the first bar that has this name.
     bars: Vec<T>,
-    /// For each label id, the index of its name plus 1, or 0 if it has not occurred.
+    /// Indexed by the id that the tree uses for a name: the name's index in this table plus 1, or 0 if the name has not occurred.
     known: Vec<u32>,
-    /// The index of the name `other`, which the bars of truncated nodes have. A real function of that name shares the index.
+    /// The table index of the name `other`, which is given to the bars that sum up truncated nodes. A real function named `other` gets the
+    /// same index.
     other: Option<u32>,
 }
 
@@ -108,7 +109,8 @@ impl<T> NameTable<T> {
         Self { bars: Vec::new(), known: Vec::new(), other: None }
     }
 
-    /// Returns the index of a label's name in the table. Calls `describe` to get the bar and the name's bytes only if the label is new.
+    /// Returns the table index of the name that has the id `label_id` in the tree. Only if the name is new, it calls `describe` to get the
+    /// bar and the name's bytes.
     #[inline]
     pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
         match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {
@@ -120,8 +122,8 @@ impl<T> NameTable<T> {
         }
     }
 
-    /// Returns the names in index order. They are scattered in memory, so a short first loop collects only references to them, which lets
-    /// the CPU overlap the cache misses.
+    /// Returns the names in index order. The names are scattered in memory. A first, short loop therefore only collects references to them,
+    /// which lets the CPU overlap the cache misses.
     pub(crate) fn finish<'a>(self, text: impl Fn(T) -> &'a str) -> Vec<String> {
         let texts: Vec<&str> = std::iter::once(TOTAL).chain(self.bars.into_iter().map(text)).collect();
         texts.into_iter().map(str::to_owned).collect()

@@ -1,4 +1,5 @@
-//! Aligns two exact trees, truncates them together, and lays them out as one flame graph (docs/compatibility/query.md#differences).
+//! Builds a differential flame graph. It matches the nodes of two complete trees by path, truncates both in the same places, and lays them
+//! out together (docs/compatibility/query.md#differences).
 
 use crate::StatusError;
 use crate::flamegraph::NameTable;
@@ -9,19 +10,20 @@ use crate::tree::{DrawnNodes, Label, ROOT, Tree, truncation_threshold};
 pub struct FlameGraphDiff {
     /// The function names, which bars refer to by index.
     pub names: Vec<String>,
-    /// Seven numbers per bar: offset, total and self value of the left side, the same three of the right side, and the name index.
+    /// Seven numbers per bar: the offset, total and self value in the left (baseline) profile, the same three in the right (comparison)
+    /// profile, and the name index.
     pub levels: Vec<Vec<i64>>,
-    /// The sum of both sides' totals.
+    /// The sum of the totals of the two compared profiles.
     pub total: i64,
-    /// Largest self value on either side.
+    /// The largest self value in either of the two compared profiles.
     pub max_self: i64,
-    /// The left side's total.
+    /// The total of the left (baseline) profile.
     pub left_ticks: i64,
-    /// The right side's total.
+    /// The total of the right (comparison) profile.
     pub right_ticks: i64,
 }
 
-/// The total and self value of a bar on one side.
+/// The total and self value of a bar in one of the two compared profiles.
 #[derive(Clone, Copy, Default)]
 struct Side {
     total: i64,
@@ -49,8 +51,8 @@ impl FlameGraphDiff {
         Self::from_totals(&union, &values, &totals, max_nodes)
     }
 
-    /// Lays out the paths of `union`, given each node's self value and total on both sides. A total may include children that have already
-    /// been truncated.
+    /// Lays out `union`, the tree of all paths of the two compared profiles. The caller gives each node's self value and total in each
+    /// profile. A total may include children that have already been truncated.
     pub(crate) fn from_totals(
         union: &Tree,
         values: &[Vec<i64>; 2],
@@ -66,7 +68,8 @@ impl FlameGraphDiff {
     }
 }
 
-/// Lists the bars that survive truncation in breadth-first order. A node is kept or truncated by the larger of its two totals.
+/// Lists the bars that survive truncation, in breadth-first order. A node has a total in each of the two compared profiles, and the larger
+/// one decides whether it is kept.
 fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max_nodes: Option<usize>) -> Vec<Bar<'a>> {
     let heavier: Vec<i64> = totals[0].iter().zip(&totals[1]).map(|(left, right)| *left.max(right)).collect();
     let min = truncation_threshold(&heavier, max_nodes);
@@ -103,7 +106,7 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
     bars
 }
 
-/// Builds the name table, and computes the offsets of the bars on both sides.
+/// Builds the name table, and computes each bar's offset in each of the two compared profiles.
 fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
     let mut names = NameTable::new();
     let mut indexes = vec![0; bars.len()];

@@ -81,7 +81,8 @@ fn remove_addresses(name: &str) -> Cow<'_, str> {
         let head = inner.trim_end_matches(|it: char| it.is_ascii_hexdigit());
         let cut = match (inner.len() - head.len(), head.strip_suffix(" at 0x").or_else(|| head.strip_suffix(":0x"))) {
             (6.., Some(head)) => (head.len(), ">"),
-            // A numeric argument of a C++ template has no leading zero, so 16 digits that start with 0 are an address.
+            // A hex number in angle brackets could be a memory address or a C++ template argument. A template argument has no leading zero,
+            // so 16 digits that start with 0 are an address.
             (16, None) if head.ends_with('<') && inner[head.len()..].starts_with('0') && name.len() > 18 => {
                 (head.len() - 1, "")
             }

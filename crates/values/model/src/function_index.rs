@@ -1,7 +1,8 @@
 //! Finds the services that run a function: the query, its partial results, and how they are merged.
 //!
-//! The query reads no samples, so results are only as precise as partitions and series. A function is reported with the whole time range
-//! and all profile types of the rows that it is stored with.
+//! The query reads only symbol tables and series, not samples. A symbol table is shared by a whole partition, which is all data of one
+//! service in one block. A function is therefore reported with the time range and the profile types of all profiles that it is stored with,
+//! even of those that do not contain it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,9 +33,9 @@ pub struct FunctionOccurrence {
     pub profile_types: BTreeSet<String>,
     /// The function's source files. Only the first eight by name are kept.
     pub files: BTreeSet<String>,
-    /// Time of the earliest profile that the function is stored with.
+    /// The time of the earliest profile that shares a symbol table with the function. That profile need not contain the function.
     pub first: TimestampNs,
-    /// Time of the latest profile that the function is stored with.
+    /// The time of the latest profile that shares a symbol table with the function. That profile need not contain the function.
     pub last: TimestampNs,
 }
 
@@ -57,11 +58,13 @@ impl FunctionOccurrence {
     }
 }
 
-/// Maps function names to their occurrences by service.
+/// The result of a function search: for each function name, the services in which it occurs.
 ///
-/// The index keeps the alphabetically first names, up to the limit. It also stops after the function that takes the number of occurrences
-/// above the maximum. That function is kept, so the index stays over the maximum unless earlier names from other partial results displace
-/// it. A partial result thus contains everything that the final result needs, and only the final result can be rejected as too large.
+/// The index keeps the names that come first alphabetically, up to its limit on functions. A second limit applies to the number of
+/// (function, service) pairs. The function that exceeds this second limit is still kept, but later names are dropped.
+///
+/// A partial result that is over the second limit is not an error, because earlier names from other partial results may displace its last
+/// names. Only the final result can be rejected as too large.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionIndex {
     functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
@@ -94,7 +97,8 @@ impl FunctionIndex {
         self.limit
     }
 
-    /// Whether a function with this name would be kept. If not, sets `more`.
+    /// Whether the index has room for a function with this name, given that it keeps the alphabetically first names. If not, this also sets
+    /// the flag `more`.
     pub fn admits(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
@@ -102,16 +106,16 @@ impl FunctionIndex {
         !is_beyond
     }
 
-    /// Adds an occurrence of a function, and evicts the last names if the index is then too large.
-    pub fn add(&mut self, name: &str, service: &str, place: FunctionOccurrence) {
+    /// Adds an occurrence of a function in a service. If the index is then too large, the alphabetically last names are removed.
+    pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
         if !self.admits(name) {
             return;
         }
         let places = self.functions.entry(name.to_owned()).or_default();
         match places.get_mut(service) {
-            Some(known) => known.merge(place),
+            Some(known) => known.merge(occurrence),
             None => {
-                places.insert(service.to_owned(), place);
+                places.insert(service.to_owned(), occurrence);
                 self.places += 1;
             }
         }
@@ -125,8 +129,8 @@ impl FunctionIndex {
         }
     }
 
-    /// Merges another partial result. The order of the parts does not matter: a name that is among the first overall is also among the
-    /// first in each part that has it.
+    /// Merges another partial result. The order of merging does not matter: a name that is early enough in the alphabet for the final
+    /// result is never dropped from a partial result.
     pub fn merge(&mut self, part: Self) {
         self.more |= part.more;
         for (name, places) in part.functions {

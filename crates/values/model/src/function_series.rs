@@ -1,7 +1,8 @@
 //! The values of functions over time: the query, its partial results, and how they are merged.
 //!
-//! A cell (group, function, bucket) holds two wrapping sums of the positive sample values. A cell whose sums are both 0 is omitted from
-//! partial and final results alike, so the final result depends only on the sums.
+//! For each group of series, function and time bucket, a result holds the function's self value and its total. Only positive sample values
+//! count, and sums wrap on overflow. If both sums are 0, the entry is omitted from partial and final results alike. The final result
+//! therefore does not depend on how the data was divided.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -47,11 +48,12 @@ impl FunctionMatch {
 /// A validated query for the values of functions over time.
 #[derive(Clone, Debug)]
 pub struct FunctionSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first bucket ends at `start`, so the query also reads
+    /// the `step_ms` before it.
     pub selection: Selection,
     /// The samples to count.
     pub filter: SampleFilter,
-    /// The functions to list. Totals include all other functions too.
+    /// The functions that get their own series. The overall totals also include the functions that are not selected.
     pub functions: FunctionMatch,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
@@ -60,12 +62,12 @@ pub struct FunctionSeriesQuery {
 }
 
 impl FunctionSeriesQuery {
-    /// The last point of the grid `start, start+step, …` that is not after `end`.
+    /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`.
     pub fn last_point(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 
-    /// Returns a query that sums the same rows into a single bucket.
+    /// Returns a query that reads the same profiles as this one, but sums them into a single time bucket.
     #[must_use]
     pub fn in_one_bucket(&self) -> Self {
         let last = self.last_point();
@@ -73,9 +75,11 @@ impl FunctionSeriesQuery {
         self.over(last, last, length.saturating_add(self.step_ms))
     }
 
-    /// A query whose buckets of `step_ms` are entirely inside the range. The step is capped at the length of the range.
+    /// Returns a query whose time buckets are `step_ms` long and entirely inside the time range. If the range is shorter than `step_ms`, it
+    /// becomes one bucket.
     ///
-    /// Buckets are aligned to the end, so the newest profiles always count. A remainder of less than one step at the start is left out.
+    /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
+    /// is left out.
     #[must_use]
     pub fn in_range(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start();
@@ -103,9 +107,10 @@ impl FunctionSeriesQuery {
         self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
     }
 
-    /// A query for exactly the profiles of the range, on the same grid. A last, shorter step gets a point after the end of the range.
+    /// Returns a query with the same time buckets that reads exactly the profiles of the time range. If the range does not end on a bucket
+    /// boundary, the remainder gets one more point, whose timestamp is after the end of the range.
     ///
-    /// A range of a single instant is left as it is, because it can only mean the one step that ends there.
+    /// A query whose start equals its end is returned unchanged, because it can only mean the one bucket that ends at that time.
     #[must_use]
     pub fn covering_range(&self) -> Self {
         let range = self.selection.range;
@@ -128,7 +133,7 @@ impl FunctionSeriesQuery {
     }
 }
 
-/// Which cost of a function counts.
+/// Selects a function's self value (the function alone) or its total (including the functions that it calls).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FunctionValue {
@@ -162,7 +167,7 @@ impl FunctionValue {
 /// The values of one function in one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionPoint {
-    /// Right edge of the bucket.
+    /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Sum of the samples whose innermost frame is the function.
     pub self_value: i64,
@@ -170,7 +175,7 @@ pub struct FunctionPoint {
     pub total: i64,
 }
 
-/// The series of one function in one group.
+/// The values over time of one function, for one combination of group-by label values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialFunctionSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -184,13 +189,13 @@ pub struct PartialFunctionSeries {
 /// The total of all functions in one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TotalPoint {
-    /// Right edge of the bucket.
+    /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Sum of all positive samples that pass the filter and whose stack has a named frame.
     pub value: i64,
 }
 
-/// The totals of one group, against which the shares of its functions are computed.
+/// The totals over all functions for one combination of group-by label values. Dividing a function's value by them gives its share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionTotals {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -199,7 +204,7 @@ pub struct FunctionTotals {
     pub points: Vec<TotalPoint>,
 }
 
-/// The exact result of a [`FunctionSeriesQuery`] over some rows.
+/// The result of a [`FunctionSeriesQuery`] for some or all of the stored profiles. Nothing in it is rounded or truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeries {
     /// The series of each function, sorted by group and then by function name.

@@ -25,7 +25,7 @@ impl FunctionSums {
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
             false => Err(StatusError::internal(
-                "internal error: the functions in a partial query result are not sorted by name",
+                "internal error: the functions in a partial query result are not sorted by name; please report this",
             )),
         }
     }

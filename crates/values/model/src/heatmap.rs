@@ -1,7 +1,7 @@
-//! Heatmaps as lists of dots: the query, its partial results, and how they are merged.
+//! Heatmaps: the query, its partial results, and how they are merged. A *dot* is one profile or span, with its time and value.
 //!
-//! The rows of a heatmap span the range from the smallest to the largest dot value, which is not known until all partial results are
-//! merged. Partial results therefore carry raw dots, and only the querier bins them into cells. If several partial results contribute to a
+//! The value axis of a heatmap runs from the smallest to the largest dot value, which are not known until all partial results are merged.
+//! Partial results therefore carry individual dots, and only the querier sorts them into cells. If several partial results contribute to a
 //! dot, their values are summed.
 
 use std::collections::BTreeMap;
@@ -9,41 +9,46 @@ use std::collections::BTreeMap;
 use crate::selection::Selection;
 use crate::{Labels, ProfileId, TimestampNs};
 
-/// Maximum number of dots in one result.
+/// Maximum number of dots (individual profiles or spans) in one heatmap result.
 pub const DOTS_MAX: usize = 1_000_000;
 
-/// What one dot represents.
+/// Whether each dot of a heatmap represents a profile or a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DotKind {
     /// The total of one profile.
     Profile,
-    /// The samples that one profile has for one span, placed at the profile's time.
+    /// A dot is the sum of one span's samples within one profile. It is placed at the time of that profile.
     Span,
 }
 
 /// A validated heatmap query.
 #[derive(Clone, Debug)]
 pub struct HeatmapQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first time slot ends at `start`, so the query also
+    /// reads the `step_ms` before it.
     pub selection: Selection,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
-    /// Width of a slot in milliseconds, at least 1. Slots are `(t-step, t]` for `t = start, start+step, …`.
+    /// The width of one time slot (a column of the heatmap) in milliseconds, at least 1. Slots are `(t-step, t]` for `t = start,
+    /// start+step, …`.
     pub step_ms: i64,
     /// Whether dots are profiles or spans.
     pub kind: DotKind,
-    /// If true, dots carry the labels of their series, for display in exemplars.
+    /// If true, each dot (a profile or span) carries the labels of its series, so that they can be shown when the dot is returned as an
+    /// exemplar.
     pub labels: bool,
 }
 
-/// Identifies a dot within its group. Dots with equal keys are summed when parts are merged.
+/// Identifies a heatmap dot (a profile or span) among those with the same group-by label values. Dots with equal keys are summed when
+/// partial results are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DotKey {
     /// When the profile was taken.
     pub time: TimestampNs,
-    /// The profile's id. All zero for spans.
+    /// The profile's id. All zero if the dot represents a span.
     pub profile_id: ProfileId,
-    /// The 8 bytes of the span id's hex text read as a little-endian number; 0 for profiles.
+    /// The span id, or 0 if the dot represents a profile. The id's hex text is decoded to 8 bytes, which are read as a little-endian
+    /// number.
     pub span_id: u64,
     /// The 16 bytes of the trace id. All zero if there is no trace.
     pub trace_id: [u8; 16],
@@ -52,16 +57,17 @@ pub struct DotKey {
 /// One profile or span in a heatmap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dot {
-    /// The dot's identity.
+    /// The time and the ids that identify this profile or span.
     pub key: DotKey,
     /// Wrapping sum of the dot's sample values.
     pub value: i64,
-    /// The labels that all series of the dot share, except the group-by labels. Empty unless the query requests labels.
+    /// The labels that are the same in all series that contribute to this profile or span, except the group-by labels. Empty unless the
+    /// query requests labels.
     pub labels: Labels,
 }
 
 impl Dot {
-    /// Adds another part's contribution to the same dot.
+    /// Adds the value that another partial result has for the same profile or span.
     pub fn add(&mut self, piece: &Self) {
         self.value = self.value.wrapping_add(piece.value);
         if self.labels != piece.labels {
@@ -70,7 +76,7 @@ impl Dot {
     }
 }
 
-/// The dots of one group, sorted by key, keys unique.
+/// The heatmap dots (profiles or spans) for one combination of group-by label values. They are sorted by key, and no key is repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeatmapDots {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -95,7 +101,7 @@ pub fn count_dots(parts: &[HeatmapDots]) -> usize {
 
 /// Sorts dots by key and sums those with equal keys.
 fn sum_by_key(mut dots: Vec<Dot>) -> Vec<Dot> {
-    // Each part is already sorted, and the stable sort merges such runs cheaply.
+    // The dots of each partial result are already sorted, and the stable sort is fast on a concatenation of sorted lists.
     dots.sort_by_key(|dot| dot.key);
     dots.dedup_by(|piece, dot| {
         let same = piece.key == dot.key;

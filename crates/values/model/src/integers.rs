@@ -1,10 +1,11 @@
 //! Greatest common divisors and fast exact division. Encodings divide values by their common divisor, which makes them smaller without
 //! loss.
 
-/// A divisor that is prepared for exact division by a shift and a multiplication. A real division costs ten times as much.
+/// A divisor that is prepared for fast division of its own multiples. Such a division needs only a shift and a multiplication, whereas a
+/// division instruction costs ten times as much.
 ///
-/// An odd number has an inverse modulo 2⁶⁴, and multiplying a multiple by it gives the exact quotient (Warren, *Hacker's Delight*, 10-16
-/// and 10-17).
+/// The shift removes the divisor's factors of two. The remaining odd number has an inverse modulo 2⁶⁴, and multiplying by that inverse
+/// gives the exact quotient (Warren, *Hacker's Delight*, 10-16 and 10-17).
 #[derive(Clone, Copy, Debug)]
 pub struct ExactDivisor {
     divisor: i64,
@@ -61,7 +62,8 @@ pub fn common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
     let mut divisor = 0;
     let mut prepared: Option<ExactDivisor> = None;
     for value in values {
-        // The divisor is usually final after a few values. All later values then pass this test, which needs no division.
+        // The common divisor usually stops changing after a few values. All later values are then multiples of it, which this test confirms
+        // without a division.
         if prepared.is_some_and(|prepared| prepared.divides(value)) {
             continue;
         }

@@ -21,8 +21,8 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
     if !(name.contains('$') || name.contains("Accessor") || name.contains("/0x0000")) {
         return (name.into(), line);
     }
-    // The last dot usually separates the class from the method. If a digit follows the dot, it starts the address of a hidden class
-    // instead, and the frame is an allocated class without a method.
+    // The last dot usually separates the class from the method. If a digit follows the dot, the rest is instead the address of a hidden
+    // class (one generated at run time). The frame then names the class of an allocated object, and has no method.
     let head = name.split('(').next().unwrap_or(name);
     let class_end = head.rfind('.').filter(|at| !head[at + 1..].starts_with(|it: char| it.is_ascii_digit()));
     let (class, method) = name.split_at(class_end.unwrap_or(head.len()));
@@ -35,7 +35,8 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
 }
 
 fn without_mark(name: &str) -> Option<&str> {
-    // On a class name, the kernel suffix `_[k]` means an allocation outside the thread-local allocation buffer (TLAB).
+    // The suffix `_[k]` normally marks a kernel function. On a class name, it means an allocation outside the thread-local allocation
+    // buffer (TLAB).
     let is_class = |name: &&str| {
         name.ends_with("[]")
             || name.rsplit_once(['.', '/']).is_some_and(|(_, last)| last.starts_with(char::is_uppercase))
@@ -106,7 +107,8 @@ fn is_numbered(name: &str) -> bool {
     simple == "$Proxy" || simple.starts_with("Generated") && simple.ends_with("Accessor")
 }
 
-/// Replaces the counter in a proxy's package, as in `jdk/proxy2/$Proxy`.
+/// Appends a class name to `out`, replacing the counter in the package of a JDK proxy class: `jdk/proxy2/$Proxy` becomes
+/// `jdk/proxy_/$Proxy`.
 fn write_package(name: &str, out: &mut String) {
     const PROXY: &str = "jdk/proxy";
     let number = name.find(PROXY).or_else(|| name.find("jdk.proxy")).map(|at| at + PROXY.len());
@@ -117,7 +119,7 @@ fn write_package(name: &str, out: &mut String) {
     out.push_str(after);
 }
 
-/// Replaces with `_` the random or numbered parts in the names of classes that libraries generate.
+/// Appends the name of a class that a library generated to `out`. Parts of the name that are random or numbered are replaced with `_`.
 fn write_generated(name: &str, out: &mut String) {
     let mut before = "";
     let mut is_enhanced = false;
@@ -135,7 +137,8 @@ fn write_generated(name: &str, out: &mut String) {
             Some(prefix) => out.extend([prefix, "_"]),
             None => out.push_str(if is_random { "_" } else { part }),
         }
-        // `Service$$EnhancerBySpringCGLIB$$1f2e3d4c$$FastClassBySpringCGLIB$$5b6a7988`, `Service$$SpringCGLIB$$0`.
+        // Recognise the classes that CGLIB and Guice generate, such as
+        // `Service$$EnhancerBySpringCGLIB$$1f2e3d4c$$FastClassBySpringCGLIB$$5b6a7988` and `Service$$SpringCGLIB$$0`.
         is_enhanced |= part.contains("CGLIB") || part.contains("ByGuice");
         if !part.is_empty() {
             before = part;

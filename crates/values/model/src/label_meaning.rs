@@ -18,7 +18,8 @@ pub enum Meaning {
     Cluster,
     /// The cloud region.
     Region,
-    /// The container of a pod. A sidecar can have the service's name, but runs other code.
+    /// The container within a pod. It is needed because a sidecar container can have the same service name as the main container, but runs
+    /// other code.
     Container,
     /// The Kubernetes pod.
     Pod,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 pub mod label_name {
     /// The profile's name, first part of the profile type.
     pub const NAME: &str = "__name__";
-    /// The service that a profile comes from. It is the partition key.
+    /// The service that a profile comes from. Stored data is partitioned by this label.
     pub const SERVICE_NAME: &str = "service_name";
     /// Copy of `service_name`, set by the server.
     pub const SERVICE_NAME_PRIVATE: &str = "__service_name__";
@@ -25,22 +25,24 @@ pub mod label_name {
     pub const DELTA: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
     pub const OTEL: &str = "__otel__";
-    /// Internal ordering hint; never stored.
+    /// A label that some clients send as an ordering hint. The server accepts and removes it.
     pub const ORDER: &str = "__order__";
     /// Session id of an agent.
     pub const SESSION_ID: &str = "__session_id__";
-    /// `true` on profiles that sampling stripped of their stacks.
+    /// `true` on profiles that a sampling rule dropped, and of which only the totals are stored, without stacks.
     pub const SAMPLED: &str = "__sampled__";
-    /// The sampling rule that kept a profile. Clients see it as an annotation, not as a label.
+    /// Names the sampling rule under which a profile was kept, when only a share of the profiles is stored. Clients see it as an
+    /// annotation, not as a label.
     pub const SAMPLED_BY: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
     pub const EMPTY: &str = "__empty__";
     /// The sample types that a client declares to be states (snapshots, such as memory in use), separated by colons, or `*` for all. Hidden
     /// from clients.
     pub const STATES: &str = "__states__";
-    /// `true` if the stacks of a series were estimated from the costs of calls.
+    /// `true` if the stacks of a series are estimates, because the profiler recorded only the costs between direct callers and callees.
     pub const ESTIMATED: &str = "__estimated__";
-    /// Marks a series of [hourly sums](crate::hourly). The value is the weight of the sums in percent. Hidden from clients.
+    /// Marks a series of [hourly sums](crate::hourly), which combine the profiles of many processes. The value is the time that those
+    /// profiles represent, in percent of the time that they measured. Hidden from clients.
     pub const HOURLY: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";

@@ -1,6 +1,6 @@
 //! The value types that all parts of Flamelake share: tenants, labels, selectors, profile types, time, trees, series and queries.
 //!
-//! This crate has no I/O and no async code. Wire types and storage layouts are in `api`, `block` and `journal`.
+//! This crate has no I/O and no async code. The types for network messages and stored data are in the crates `api`, `block` and `journal`.
 
 mod excerpt;
 mod decimal;

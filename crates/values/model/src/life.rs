@@ -1,7 +1,8 @@
 //! Distinguishes tenants that have used the same name at different times (docs/design/admin.md#lives).
 //!
-//! A tenant can be removed and created again under the same name. Each such use of the name is a *life*. State that can outlast a removal
-//! must be keyed by [`TenantLife`] or check [`TenantLives`], because the name alone is not enough.
+//! A tenant can be removed and created again under the same name. Each such use of the name is a *life*. Data that can outlast a removal,
+//! such as a cache entry, must not be attributed to the new tenant. It must therefore be keyed by [`TenantLife`], or be checked against
+//! [`TenantLives`].
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,7 +16,8 @@ use crate::TenantId;
 pub struct TenantLife {
     /// The tenant's name.
     pub tenant: TenantId,
-    /// The number of the life, counted from 0.
+    /// Which use of the name this is: 0 for the first tenant with this name, 1 for a tenant that is created after the first was removed,
+    /// and so on.
     pub number: u64,
 }
 
@@ -36,14 +38,14 @@ impl fmt::Display for TenantLife {
     }
 }
 
-/// This process's view of the current life of each tenant name. Removing a tenant immediately starts the next life of its name. Clones
-/// share their state.
+/// Tracks the current *life* of each tenant name, as far as this process knows it. A life is one use of the name, from a tenant's creation
+/// to its removal. Removing a tenant immediately starts the next life of its name. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct TenantLives(Arc<RwLock<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// The current life of each tenant name that is no longer in its first life.
+    /// The tenant names that have been removed at least once, each with its current life (the use of the name since the last removal).
     later: HashMap<TenantId, LaterLife>,
     is_complete: bool,
 }
@@ -55,18 +57,19 @@ struct LaterLife {
 }
 
 impl TenantLives {
-    /// Returns the current life of a tenant name, to which any new state belongs.
+    /// Returns the current life of a tenant name: its use since the last removal, if there was one. Store new data under this life.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
         TenantLife { tenant: tenant.clone(), number: self.number(tenant) }
     }
 
-    /// The number of the [current](Self::current) life.
+    /// Returns the number of the [current](Self::current) life (use) of a tenant name. It is 0 if no tenant with this name has ever been
+    /// removed.
     pub fn number(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).number
     }
 
-    /// Counts the removals of this tenant name that this process has observed. Unlike the life number, the count does not jump when the
-    /// lives are first loaded, so it is a suitable key for state that is built during startup.
+    /// Counts the removals of this tenant name that this process has observed while running. Use the count as a key for state that is built
+    /// during startup. The life number is unsuitable for that, because it jumps when earlier removals are first loaded.
     pub fn count_removals(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
@@ -78,7 +81,7 @@ impl TenantLives {
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
     }
 
-    /// Records the current life of a name.
+    /// Records the number of a tenant name's current life, which is how many tenants with this name have been removed.
     pub fn set(&self, tenant: &TenantId, number: u64) {
         if self.number(tenant) != number {
             let Known { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -87,7 +90,8 @@ impl TenantLives {
         }
     }
 
-    /// Records that the initial load has finished. From now on, each change of a life number counts as a removal.
+    /// Records that the removals from before this process started have been loaded. From now on, each change of a name's life number counts
+    /// as a newly observed removal.
     pub fn mark_complete(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }

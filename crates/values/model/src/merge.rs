@@ -1,10 +1,11 @@
-//! Merges partial results. Neither the result nor a limit error depends on how the rows are spread over sources.
+//! Merges the partial results of a query. Neither the result nor a limit error depends on how the data is spread over blocks and servers.
 //!
-//! All merging goes through this module: a store-gateway merges its blocks, and a querier merges members and tenants. Merging is
-//! associative and commutative, including its errors, because every bound applies to the final result.
+//! All merging goes through this module. A store-gateway merges the results of its blocks, and a querier merges the results of other
+//! servers and of several tenants. Merging is associative and commutative, including its errors, because every size limit is defined on the
+//! final result.
 //!
-//! Counts only grow as rows are added, so a partial result above a bound is rejected at once, with the error that the final one would get.
-//! [`FunctionIndex`] is the exception, and [`Bounds::check_final`] checks it at the end.
+//! Merging only adds items. A partial result that exceeds a limit is therefore rejected at once, with the error that the final result would
+//! get. The exception is [`FunctionIndex`], which can shrink, so [`Bounds::check_final`] checks it at the end.
 
 mod bounds;
 
@@ -28,7 +29,8 @@ pub trait ProfileSum: Default {
     fn memory_bytes(&self) -> usize;
 }
 
-/// Bytes of memory needed per byte of an encoded profile while it is added: for the scanned message, and for the growth of the sum.
+/// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
+/// of the sum.
 pub const PROFILE_READ_FACTOR: usize = 6;
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
@@ -43,12 +45,12 @@ pub struct Merger<P> {
 }
 
 impl<P: ProfileSum> Merger<P> {
-    /// Starts with an empty result and the bounds for a memory limit in bytes.
+    /// Creates a merger with an empty result. The size limits of the result are derived from `memory_limit`, in bytes.
     pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
         Self::with_bounds(query, Bounds::for_memory_limit(memory_limit))
     }
 
-    /// Like [`new`](Self::new), with custom bounds.
+    /// Like [`new`](Self::new), but the caller sets the size limits of the result.
     pub fn with_bounds(query: &PartialQuery, bounds: Bounds) -> Self {
         let result = match query {
             PartialQuery::Functions(query) => {
@@ -59,7 +61,8 @@ impl<P: ProfileSum> Merger<P> {
         Self { result, profiles: None, stats: QueryStats::default(), bounds }
     }
 
-    /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` above a bound.
+    /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` if the result
+    /// exceeds a size limit.
     pub fn add(&mut self, answer: PartialAnswer) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
         match (&mut self.result, answer.result) {
@@ -99,7 +102,8 @@ impl<P: ProfileSum> Merger<P> {
         self.result.memory_bytes() + self.profiles.as_ref().map_or(0, P::memory_bytes)
     }
 
-    /// Estimates the memory needed to add these parts, beyond what the merger and the parts already use.
+    /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
+    /// results already use.
     pub fn bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
@@ -107,13 +111,14 @@ impl<P: ProfileSum> Merger<P> {
         match self.result {
             PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PROFILE_READ_FACTOR,
             PartialResult::FunctionSums(_) => sum,
-            // The largest result is reused. The others overlap with it heavily and are freed one by one.
+            // The largest partial result becomes the merged result, so it needs no new memory. Count only half of the others, because they
+            // mostly repeat its entries and are freed one by one.
             _ => (sum - largest) / 2,
         }
     }
 
-    /// Whether adding these partial results is cheap enough to do on an I/O thread. That requires few, small parts and a small result so
-    /// far. Tree sets may be large, as long as their trees are only collected and not merged.
+    /// Whether merging these partial results is cheap enough to do on an I/O thread. They must be few and small, and the result so far must
+    /// be small too. Sets of unmerged trees may be large, as long as adding them only moves the trees.
     pub fn is_cheap_to_add(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
@@ -128,7 +133,7 @@ impl<P: ProfileSum> Merger<P> {
         self.stats.merge(QueryStats { excluded: vec![note], ..QueryStats::default() });
     }
 
-    /// Returns the merged result, which is either final or a part for another merger.
+    /// Returns the merged result. It is either the final result of the query, or a partial result that another merger will receive.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
         let result = match self.profiles {
             Some(profiles) => PartialResult::Pprof(profiles.encode()),

@@ -16,11 +16,11 @@ const SCRIPT_EXTENSIONS: [&str; 19] = [
     "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rb", "erb", "haml", "jbuilder", "rake", "php",
     "phtml",
 ];
-/// The file extensions of further template languages. They are recognised only in file paths, because method names such as `Cart.builder`
-/// have the same endings.
+/// The file extensions of template languages that are recognised only in file paths. In a function name they are ambiguous: `Cart.builder`
+/// is a method, not a `.builder` template.
 const TEMPLATE_EXTENSIONS: [&str; 10] =
     ["builder", "slim", "ru", "html", "j2", "jinja", "jinja2", "ejs", "pug", "twig"];
-/// The folders whose entries are installed packages.
+/// The folders into which npm, pip and RubyGems install packages. The next path segment is the name of the package.
 const INSTALL_FOLDERS: [&str; 4] = ["node_modules/", "site-packages/", "dist-packages/", "gems/"];
 /// The suffixes that C compilers give to copies and parts of a function.
 const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto_priv", "localalias"];
@@ -48,7 +48,8 @@ impl<'a> Symbol<'a> {
                 .or_else(|| is_interpreted(&path).then(|| folder_package(&path)))
                 .map(str::to_owned)
         };
-        // A file in parentheses within the name is only the end of the path, so the full path in `file` takes precedence.
+        // A function name such as `run (main.py:7)` contains only the end of the file's path. The full path in `file` therefore takes
+        // precedence.
         let of_name = script_package(self.name.trim())
             .filter(|_| !(self.name.ends_with(')') && is_script(self.file)))
             .map(Cow::Borrowed);
@@ -74,7 +75,8 @@ pub fn package_of(function: &str) -> &str {
     package.filter(|package| !package.is_empty()).unwrap_or(NO_PACKAGE)
 }
 
-/// Handles Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`.
+/// Returns the package of a Python, JavaScript, Ruby or PHP function whose name contains its file, as in `lib/json/decoder.py decode` or
+/// `run (app/main.py:7)`.
 fn script_package(name: &str) -> Option<&str> {
     node_module(name).or_else(|| script_in(name).map(folder_package))
 }
@@ -94,7 +96,7 @@ fn is_interpreted(file: &str) -> bool {
     is_script(file) || file.rsplit_once('.').is_some_and(|(_, end)| TEMPLATE_EXTENSIONS.contains(&end))
 }
 
-/// Returns the source file that a name contains.
+/// Returns the script file that is embedded in a function name, if there is one.
 fn script_in(name: &str) -> Option<&str> {
     name.split([' ', ':', '(', ')'])
         .find(|word| is_script(word))
@@ -119,7 +121,8 @@ fn standard_module(file: &str) -> Option<&str> {
     versioned.split_once('/').filter(|(version, _)| starts_with_digit(version))?.1.split(['/', '.']).next()
 }
 
-/// Handles frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`, `System.Private.CoreLib!System.String.Concat`.
+/// Returns the binary as the package of a frame that is named after its binary: `libc.so.6+0x2a1ca`, `[vdso]`,
+/// `System.Private.CoreLib!System.String.Concat`.
 fn library(name: &str) -> Option<&str> {
     let first = name.split([' ', '+', '!']).next()?;
     let is_library = first.ends_with(".so") || first.split(".so.").nth(1).is_some_and(starts_with_digit);
@@ -128,7 +131,8 @@ fn library(name: &str) -> Option<&str> {
     (is_library || is_module || is_bracketed).then(|| first.rsplit('/').next().unwrap_or(first))
 }
 
-/// Handles Rust and C++, whose package is the first part of the path: `<alloc::vec::Vec<T> as Drop>::drop`, `void std::sort<int*>(…)`.
+/// Returns the package of a Rust or C++ function, which is the first part of its `::` path. Examples of such names are `<alloc::vec::Vec<T>
+/// as Drop>::drop` and `void std::sort<int*>(…)`.
 fn namespace(name: &str) -> Option<&str> {
     if !name.contains("::") {
         return None;
@@ -160,7 +164,7 @@ fn cpp_path(signature: &str) -> &str {
     &signature[start..]
 }
 
-/// Handles Go, the JVM and .NET: `net/http.(*conn).serve`, `java/util/HashMap.put`, `org.acme.Cart.add`.
+/// Returns the package of a Go, JVM or .NET function, such as `net/http.(*conn).serve`, `java/util/HashMap.put` or `org.acme.Cart.add`.
 fn dotted(name: &str) -> Option<&str> {
     // A Java method name can be preceded by its return type.
     let head = name.split(['(', '[', '<', '$']).next()?;
@@ -189,9 +193,11 @@ fn without_folder(path: &str) -> Option<&str> {
     };
     let count = match parts.iter().position(|part| starts_with_capital(part)) {
         _ if matches!(parts[0], "main" | "runtime") || parts.iter().any(is_closure) => 1,
-        // In .NET, namespaces are capitalised too, so only the position shows the class and the method.
+        // In .NET, namespaces are capitalised like classes, so case does not show where the namespace ends. Assume that the last two parts
+        // are the class and the method.
         Some(0) => parts.len().saturating_sub(2).max(1),
-        // A method of an unexported Go type, such as `io.discard.Write`, looks like a Java name with a reversed domain.
+        // A method of an unexported Go type, such as `io.discard.Write`, looks like a Java class in the package `io.discard`. Treat it as
+        // Go, where the package is only the first part.
         Some(2) if parts.len() == 3 && matches!(parts[0], "io" | "net") => 1,
         Some(class) => class,
         None => 1,

@@ -1,7 +1,8 @@
 //! Identifies the process that a series comes from.
 //!
-//! A stored series has the labels of its push and those of its samples, and does not record which are which. A label is known to be a
-//! *sample label* of a service once two series of one push differ in it. The other labels identify the process.
+//! A stored series has two kinds of label: those of the whole push, such as the pod, and *sample labels*, such as a thread name. The series
+//! does not record which label is of which kind. If two series of one push differ in a label, it must be a sample label, and is recorded as
+//! such for the service. All other labels identify the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +10,13 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::{Labels, label_name};
 
-/// The names of the sample labels of each service.
+/// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
+/// do not identify a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleLabels(BTreeMap<String, BTreeSet<String>>);
 
 impl SampleLabels {
-    /// Records that `name` is a sample label of the service.
+    /// Records that `name` is a sample label of the service: it can differ between the samples of one push.
     pub fn insert(&mut self, service: &str, name: &str) {
         self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
     }
@@ -31,7 +33,7 @@ impl SampleLabels {
         self.0.is_empty()
     }
 
-    /// Whether `name` is a sample label of the service.
+    /// Whether `name` is known to be a sample label of the service, which means that it can differ between the samples of one push.
     pub fn contains(&self, service: &str, name: &str) -> bool {
         self.0.get(service).is_some_and(|names| names.contains(name))
     }
@@ -46,7 +48,8 @@ impl SampleLabels {
         self.0.values().flatten().map(String::as_str).collect()
     }
 
-    /// Returns the labels of the process that sent a series. The server's own labels, such as those of the profile type, are left out.
+    /// Returns the labels that identify the process that sent a series. It omits labels that differ between the samples of one push, and
+    /// labels that the server added, such as those of the profile type.
     pub fn process_of(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
@@ -60,23 +63,24 @@ impl SampleLabels {
 /// Inclusive ranges of the times of pushes in milliseconds, ascending and disjoint.
 pub type PushRanges = Vec<(i64, i64)>;
 
-/// Restricts a query to some pushes of some processes.
+/// Restricts a query to certain processes, and for each of them to the profiles that it pushed within certain time ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessFilter {
-    /// The known sample labels, which are needed to find the process of a series.
+    /// The labels that are known to describe individual samples. They are removed from the labels of a series to identify its process.
     pub sample_labels: SampleLabels,
-    /// The time ranges of the accepted pushes, keyed by the [`fingerprint`] of their process, which is far smaller than its labels.
+    /// For each selected process, the time ranges of the pushes to include. The key is the process's [`fingerprint`], a hash that is far
+    /// smaller than its labels.
     pub ranges: BTreeMap<u64, PushRanges>,
 }
 
 impl ProcessFilter {
-    /// Returns the times at which the profiles of a series are accepted.
+    /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
     pub fn accepted_ranges(&self, series: &Labels) -> &[(i64, i64)] {
         self.ranges.get(&fingerprint(&self.sample_labels.process_of(series))).map_or(&[], Vec::as_slice)
     }
 }
 
-/// Hashes the labels of a process. All members of a cluster must agree on the result, so it must not change between releases.
+/// Hashes the labels that identify a process. All servers of a cluster must compute the same hash, so it must not change between releases.
 pub fn fingerprint(process: &Labels) -> u64 {
     let mut hash = Xxh3::new();
     for text in process
@@ -91,8 +95,8 @@ pub fn fingerprint(process: &Labels) -> u64 {
     hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant)
 }
 
-/// Returns the tenant's contribution to a [`fingerprint`]. A querier XORs it out before it sends a filter to other cluster members, because
-/// their series have no tenant label.
+/// Returns the hash that the tenant label contributes to a process's [`fingerprint`]. Series on other servers have no tenant label. A
+/// querier therefore removes this part from each fingerprint, by XOR, before it sends them a process filter.
 pub fn hash_tenant(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }

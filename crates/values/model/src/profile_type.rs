@@ -4,9 +4,9 @@ use std::fmt;
 
 use crate::{ErrorCode, HasErrorCode, Labels, empty_profile, label_name};
 
-/// Sample types that begin with one of these prefixes are states (see [`is_state`]).
+/// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see [`is_state`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
-/// Further sample types that are states: heap sizes, tcmalloc's heap residency, and thread counts.
+/// Further sample types that are snapshots and do not add up over time: heap sizes, tcmalloc's heap residency, and thread counts.
 const STATE_TYPES: [&str; 10] = [
     "heap",
     "inuse",
@@ -66,7 +66,7 @@ pub fn is_state(profile_type: &str) -> bool {
     let mut parts = profile_type.split(':');
     let name = parts.next().unwrap_or_default();
     let kind = parts.next().unwrap_or_default();
-    // Profilers join the same words with dashes, dots or underscores.
+    // Profilers separate the words of a sample type with dashes, dots or underscores, so treat all three alike.
     let kind = kind.replace(['-', '.'], "_");
     match kind.strip_prefix("heap_").unwrap_or(&kind) {
         // tcmalloc uses `space` and `objects` for both heap and allocation profiles, so only the profile's name distinguishes them.
@@ -76,7 +76,8 @@ pub fn is_state(profile_type: &str) -> bool {
     }
 }
 
-/// Whether a series holds states, either by its [type](is_state) or because its client declared them to be averages.
+/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_state) implies
+/// this, or its client declared that the values must be averaged.
 pub fn is_state_series(labels: &Labels) -> bool {
     let Some(id) = empty_profile::type_of(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);

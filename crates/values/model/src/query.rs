@@ -1,7 +1,8 @@
 //! The queries that a querier sends to ingesters and store-gateways, and the partial results that they return.
 //!
-//! A partial result is exact for the rows that it covers. The exception is a local top-k, which includes an upper bound for the nodes that
-//! it omits. Nothing is rounded or rendered until the querier has merged all parts. Until that last step, all sums are wrapping `i64`.
+//! A partial result is exact for the profiles that it covers. The exception is a local top-k, which lists only the heaviest nodes of a
+//! server's tree and gives an upper bound for the rest. Nothing is rounded or rendered until the querier has merged all partial results.
+//! Until then, all sums are `i64` and wrap on overflow.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ pub struct GoPgo {
     pub aggregate_callees: bool,
 }
 
-/// A query to one source of profiles.
+/// A query to one holder of profiles, such as an ingester or a store-gateway. Its result covers only that holder's data, and is merged with
+/// the results of the others.
 #[derive(Clone, Debug)]
 pub enum PartialQuery {
     /// Names of labels on matching series.
@@ -49,23 +51,24 @@ pub enum PartialQuery {
         /// Labels to keep; empty keeps all.
         label_names: Vec<String>,
     },
-    /// The exact tree of function names.
+    /// Requests the complete call tree of function names, without truncation.
     Tree {
         /// The profiles to read.
         selection: Selection,
         /// The samples to count.
         filter: SampleFilter,
     },
-    /// The same rows as `Tree`, for a flame graph that shows only the heaviest nodes. A source may also answer with the whole tree.
+    /// Reads the same samples as `Tree`, for a flame graph that shows only the heaviest nodes. The responder may send only its heaviest
+    /// nodes, or its whole tree.
     TreeSet {
         /// The profiles to read.
         selection: Selection,
         /// The samples to count.
         filter: SampleFilter,
-        /// Which nodes a source in another process must send.
+        /// Which tree nodes the response must include if it comes from another process.
         demand: Demand,
     },
-    /// The same rows as `Tree`, added up by function.
+    /// Reads the same samples as `Tree`, but returns the self value and the total of each function instead of a tree.
     FunctionSums {
         /// The profiles to read.
         selection: Selection,
@@ -82,20 +85,21 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// How to trim the stacks for PGO, if at all.
         go_pgo: Option<GoPgo>,
-        /// The call paths that the final result will show. A source may replace the remainder of each stack with a placeholder.
+        /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
+        /// the rest with a placeholder.
         shown: Option<Arc<LocalTopK>>,
     },
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),
-    /// The pushes of each process, for rates and averages.
+    /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
     Coverage(CoverageQuery),
     /// Totals by function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Functions that match a name, and the services that run them.
     Functions(FunctionIndexQuery),
-    /// Profiles or spans by time and value.
+    /// Requests the time and the value of each profile or span, for a heatmap.
     Heatmap(HeatmapQuery),
-    /// The times of the first and last profile. A source may apply the selection coarsely if that is cheaper.
+    /// Requests the times of the first and last profile. If it is cheaper, the responder may apply the selection only approximately.
     TimeSpan(Selection),
 }
 
@@ -164,7 +168,8 @@ impl PartialQuery {
         }
     }
 
-    /// Lowers the size up to which another process may send whole trees.
+    /// Lowers the size in bytes up to which another process may send its complete trees instead of only their heaviest nodes. `limit`
+    /// receives the current maximum and returns the new one. Other kinds of query are unchanged.
     pub fn limit_whole_trees(&mut self, limit: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: Demand { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(limit(whole.bytes_max));
@@ -183,8 +188,9 @@ impl PartialQuery {
 
     /// The inclusive time range of the profiles that the query reads.
     ///
-    /// Time series and heatmaps read one step before their start (docs/compatibility/query.md#time-series). Planners and sources must
-    /// therefore prune by this range, not by the selection's.
+    /// In time series and heatmaps, the first bucket ends at the requested start, so they also read one bucket before it
+    /// (docs/compatibility/query.md#time-series). Code that skips blocks or profiles by time must therefore use this range, not the
+    /// selection's.
     pub fn row_time_range(&self) -> (TimestampNs, TimestampNs) {
         match self {
             Self::TimeSeries(query) => {
@@ -225,7 +231,7 @@ impl TimeSpan {
     }
 }
 
-/// An exact result over some rows. The variant is determined by the query.
+/// The result of a query for a part of the stored profiles, such as those of one block or server. The variant depends on the kind of query.
 #[derive(Clone, Debug)]
 pub enum PartialResult {
     /// The result of `LabelNames` and `LabelValues`.
@@ -234,7 +240,8 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of `TreeSet` from a source in this process, or from another process that sent whole trees.
+    /// The result of a `TreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
+    /// nodes.
     TreeSet(Box<TreeSet>),
     /// The result of `TreeSet` from another process that sent only its heaviest nodes.
     LocalTopK(LocalTopK),
@@ -257,7 +264,8 @@ pub enum PartialResult {
 }
 
 impl PartialResult {
-    /// Converts any answer to a `TreeSet` query. Returns `None` for another kind of result.
+    /// Converts the result of a `TreeSet` query to a set of unmerged trees, whichever variant the responder chose. Returns `None` for the
+    /// result of another kind of query.
     pub fn into_tree_set(self) -> Option<TreeSet> {
         let mut tree_set = TreeSet::default();
         match self {
@@ -347,7 +355,7 @@ impl PartialResult {
 }
 
 impl QueryStats {
-    /// Adds the statistics of another part. `excluded` stays sorted and free of duplicates.
+    /// Adds the statistics of another partial result. `excluded` stays sorted and free of duplicates.
     pub fn merge(&mut self, other: Self) {
         self.samples += other.samples;
         self.profiles += other.profiles;
@@ -365,9 +373,11 @@ pub struct QueryStats {
     pub samples: u64,
     /// Number of profiles that were read.
     pub profiles: u64,
-    /// The damaged or missing blocks and segments that were excluded, each with the reason. Empty if the result is complete.
+    /// The blocks and log segments that were left out because they are damaged or missing, each with the reason. Empty if the result is
+    /// complete.
     pub excluded: Vec<String>,
-    /// The newest ring epoch that any responder has seen; 0 if none reported one. If the caller's epoch is older, it has missed members.
+    /// The newest ring epoch (the version of the cluster's member list) that any responder has seen, or 0 if none reported one. If the
+    /// caller's epoch is older, it may have left servers out of the query.
     pub ring_epoch: u64,
 }
 

@@ -20,12 +20,15 @@ const FUNCTION_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum number of rules in a tenant's configuration.
 const STATIC_RULES_MAX: usize = 1000;
-/// The prefix of the ids of configured rules. No ULID starts with it.
+/// The prefix of the ids of rules that are defined in the configuration. Other rules have a ULID as their id, and no ULID starts with this
+/// prefix.
 const STATIC_ID: &str = "static-";
 
-/// The label name of the matcher that selects a [`RuleValue`]. The choice is a matcher and not a field, because older releases and existing
-/// clients preserve matchers when they rewrite a rule. In an older release, the matcher selects no series, so the rule never records a sum
-/// in place of an average.
+/// The label name of a pseudo-matcher that chooses what a rule records, such as a sum or an average (see [`RuleValue`]).
+///
+/// The choice is a matcher and not a field, because older releases and existing clients preserve matchers when they rewrite a rule. An
+/// older release treats it as an ordinary matcher, which selects no series. The rule then records nothing, instead of wrongly recording a
+/// sum in place of an average.
 const RECORD: &str = "__record__";
 
 /// Why a rule is invalid.
@@ -62,26 +65,27 @@ pub struct RuleSpec {
 pub struct RuleQuery {
     /// The profile type to read.
     pub profile_type: ProfileType,
-    /// All matchers except those for the profile type and the value.
+    /// The matchers that select series. They exclude the matchers for the profile type and for `__record__`, which chooses between a sum
+    /// and an average.
     pub selector: Selector,
-    /// What is recorded for each window.
+    /// Whether the rule records a sum or an average for each evaluation interval.
     pub value: RuleValue,
 }
 
-/// What a rule records for each window.
+/// How a recording rule combines the profiles of one evaluation interval into a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RuleValue {
     /// The sum of all profiles.
     #[default]
     Sum,
-    /// The average value of a state, such as memory in use, per process.
+    /// For snapshots such as memory in use: the average value of a single process.
     Average,
-    /// The average value of a state, such as memory in use, summed over all processes.
+    /// For snapshots such as memory in use: each process's average over time, summed over all processes.
     Together,
 }
 
 impl RuleValue {
-    /// Reads the value from the matchers of a rule.
+    /// Reads the `__record__` matcher of a rule, which chooses between a sum and an average.
     fn parse(matchers: &[Matcher], profile_type: &ProfileType) -> Result<Self, RecordingRuleError> {
         let mut choices = matchers.iter().filter(|matcher| matcher.name() == RECORD).map(|one| (one.op(), one.value()));
         let value = match (choices.next(), choices.next()) {
@@ -94,8 +98,8 @@ impl RuleValue {
                 )));
             }
         };
-        // Reject only types that are certainly amounts. A client can declare any other type to be a state, which is known only when the
-        // rule is evaluated.
+        // Only snapshots, such as memory in use, can be averaged. Reject here only the types that certainly add up over time. A client can
+        // declare any other type to be a snapshot, which becomes known only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_state(&profile_type.to_string()) {
             return Err(Self::not_a_state_error(profile_type));
@@ -103,7 +107,8 @@ impl RuleValue {
         Ok(value)
     }
 
-    /// Returns the error for a rule that averages a profile type whose values are amounts, such as CPU time, and not states.
+    /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time. Only snapshots, such as
+    /// memory in use, can be averaged.
     pub fn not_a_state_error(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
             "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
@@ -211,7 +216,8 @@ impl RuleSpec {
         Ok(RuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
 
-    /// The labels of one output series. `group` has an optional value for each name in `group_by`.
+    /// Returns the labels of one series that the rule writes. `group` has an optional value for each name in `group_by`. `tenant` is the
+    /// name and value of a label that identifies the tenant, if one is wanted.
     pub fn labels(&self, group: &[Option<String>], tenant: Option<(&str, &str)>) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
         let grouped = self.group_by.iter().zip(group);

@@ -148,7 +148,7 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
             Err("target_label is missing")
         }
         HashMod if config.modulus == 0 => Err("modulus is missing or 0"),
-        LabelMap if config.replacement.is_empty() => Err("replacement is empty"),
+        LabelMap if config.replacement.is_empty() => Err("replacement is empty, but the action labelmap requires it"),
         _ => Ok(()),
     }
 }

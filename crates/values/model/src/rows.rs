@@ -1,8 +1,9 @@
-//! Profiles in columnar form, by series. Heads and blocks hold this data, and queries, merges and block writers process it.
+//! Profiles in columnar form, by series. Both blocks and ingester heads (the data that is still in memory) use this form. Queries, merges
+//! and block writers process it.
 
 use crate::{Labels, ProfileId, TimestampNs};
 
-/// One stored profile of one series (one sample type).
+/// One stored profile within one series. A pushed profile with several sample types has a row in a separate series for each type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProfileRow {
     /// When the profile was taken, in nanoseconds since the epoch.
@@ -28,17 +29,17 @@ pub struct SeriesRows {
     pub labels: Labels,
     /// The profiles, whose sample ranges index the columns below.
     pub profiles: Vec<ProfileRow>,
-    /// Stack of each sample (ids of the partition's symbols).
+    /// The stack id of each sample. It refers to the symbol table of the partition (the data of one service in one block or ingester).
     pub stacks: Vec<u32>,
     /// Value of each sample.
     pub values: Vec<i64>,
-    /// Span of each sample, 0 = none; empty if no sample has one.
+    /// The span id of each sample, or 0 for a sample without one. Empty if no sample has a span id.
     pub spans: Vec<u64>,
-    /// Trace of each sample, zeros = none; empty if no sample has one.
+    /// The trace id of each sample, or all zeros for a sample without one. Empty if no sample has a trace id.
     pub traces: Vec<[u8; 16]>,
 }
 
-/// One series of a partition.
+/// The labels and the time range of one series in a partition (the data of one service in one block or ingester).
 #[derive(Clone, Debug)]
 pub struct SeriesEntry {
     /// All labels, including those of the sample type.
@@ -61,13 +62,14 @@ pub struct SampleColumns {
 /// The samples of some profiles of one series. A profile is never split across batches.
 #[derive(Clone, Copy, Debug)]
 pub struct SampleBatch<'a> {
-    /// Index into the partition's series.
+    /// The index of the series in its partition (the data of one service in one block or ingester).
     pub series: u32,
     /// The profiles; their sample ranges index the slices below.
     pub profiles: &'a [ProfileRow],
     /// The stack id of each sample.
     pub stacks: &'a [u32],
-    /// The value of each sample, already multiplied by the series' scale.
+    /// The real value of each sample. If storage divided the values of the series by a common factor, they have already been multiplied by
+    /// it again.
     pub values: &'a [i64],
     /// Span ids. Empty if they were not requested or no sample has one.
     pub spans: &'a [u64],

@@ -1,7 +1,8 @@
-//! The labels that name a span, a trace or a profile, and what a selector's matchers on them mean (docs/compatibility/query.md#selectors).
+//! The labels that hold the id of a span, a trace or a profile, and how selectors match them (docs/compatibility/query.md#selectors).
 //!
 //! Such a label has a new value for each request, so it is stored with the samples and does not create a series. A series can still have a
-//! label of the same name, for example in old data. A matcher therefore tests the series' label if there is one, and otherwise each sample.
+//! label of the same name, for example in old data. If the series has the label, a matcher tests that label. Otherwise it tests the id of
+//! each sample.
 
 use std::fmt::Write as _;
 
@@ -10,7 +11,7 @@ use hex::FromHex;
 use crate::selector::{MatchOp, Matcher, Selector};
 use crate::{Labels, ProfileId};
 
-/// A label whose value is an id.
+/// A label that holds the id of a span, a trace or a profile. Its value is stored with the samples instead of creating a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdLabel {
     /// `span_id`: 16 hex digits.
@@ -21,16 +22,17 @@ pub enum IdLabel {
     Profile,
     /// `span id` of dd-trace: the span's id in decimal.
     DatadogSpan,
-    /// `local root span id` of dd-trace, in decimal. It identifies the request in one service, so it is stored in place of a trace id.
+    /// The label `local root span id` of Datadog's tracers, in decimal. It identifies a request within one service, so it is stored as the
+    /// sample's trace id.
     DatadogRoot,
 }
 
 /// The value of an [`IdLabel`], in the form in which it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Id {
-    /// A span id: the 8 bytes of its hex text, read as a little-endian number.
+    /// A span id. Its 16 hex digits are decoded to 8 bytes, which are read as a little-endian number.
     Span(u64),
-    /// A trace id: the 16 bytes of its hex text.
+    /// A trace id. Its 32 hex digits are decoded to 16 bytes.
     Trace([u8; 16]),
     /// The id of a stored profile.
     Profile(ProfileId),
@@ -90,14 +92,15 @@ impl IdLabel {
     }
 }
 
-/// Parses a decimal id. It accepts only the form that [`IdLabel::text`] writes, without a sign or leading zeros, so that a regular
-/// expression is matched against the text that the client sent.
+/// Parses a decimal id. It rejects a sign and leading zeros, so that [`IdLabel::text`] later reproduces exactly the text that the client
+/// sent. Regular expressions are matched against that text.
 fn decimal(text: &[u8]) -> Option<u64> {
     text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
     str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// A matcher that accepts some samples of a series and rejects others.
+/// A matcher on a span id, trace id or profile id. Unlike an ordinary label matcher, it can accept some samples of a series and reject
+/// others.
 #[derive(Clone, Debug)]
 pub struct IdMatcher {
     matcher: Matcher,
@@ -107,7 +110,8 @@ pub struct IdMatcher {
 }
 
 impl IdMatcher {
-    /// Returns `None` if the matcher is on an ordinary label, or gives the same result for all samples.
+    /// Creates a matcher that tests the ids of samples. Returns `None` if `matcher` is not on a span, trace or profile id, or gives the
+    /// same result for all samples.
     pub fn new(matcher: &Matcher) -> Option<Self> {
         let label = IdLabel::from_name(matcher.name().as_bytes())?;
         let value = matcher.value();
@@ -119,12 +123,13 @@ impl IdMatcher {
         Some(Self { matcher: matcher.clone(), label, id })
     }
 
-    /// Lists the matchers of a selector that test samples.
+    /// Lists the matchers of a selector that test the span id, trace id or profile id of each sample.
     pub fn from_selector(selector: &Selector) -> Vec<Self> {
         selector.matchers().iter().filter_map(Self::new).collect()
     }
 
-    /// Whether the matcher tests the samples of this series. If not, the series has the label, which decides for all of its samples.
+    /// Whether the matcher must be tested on each sample of this series. It need not be if the series itself has the label, because that
+    /// value applies to all its samples.
     pub fn applies_to(&self, series: &Labels) -> bool {
         series.get(self.matcher.name()).is_none()
     }
@@ -143,7 +148,8 @@ impl IdMatcher {
     }
 }
 
-/// Whether a series can have samples that pass the matcher. Queries use this in place of a plain comparison with the label.
+/// Whether a series can have samples that pass the matcher. Use this instead of comparing the series' label directly: span, trace and
+/// profile ids may be stored with the samples and not as labels.
 pub fn admits_series(matcher: &Matcher, series: &Labels) -> bool {
     match series.get(matcher.name()) {
         Some(value) => matcher.matches_value(value),

@@ -19,30 +19,34 @@ pub struct Selection {
     pub range: TimeRange,
 }
 
-/// Restricts which samples count. An empty list does not restrict anything. In the id lists, any entry may match.
+/// Restricts which samples a query counts. An empty list does not restrict anything. A sample passes a list of ids if it matches any one of
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleFilter {
     /// Keeps only the profiles with these ids.
     pub profile_ids: Vec<ProfileId>,
-    /// Keeps only the samples with these span ids. An id is the 8 bytes of its hex text read as a little-endian number, and is never 0.
+    /// Keeps only the samples with these span ids. Each id is decoded from hex to 8 bytes, which are read as a little-endian number. It is
+    /// never 0.
     pub span_ids: Vec<u64>,
-    /// Keeps only the samples with these trace ids. An id is the 16 bytes of its hex text, and is never all zero.
+    /// Keeps only the samples with these trace ids. Each id is decoded from hex to 16 bytes, and is never all zero.
     pub trace_ids: Vec<[u8; 16]>,
     /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
-    /// Keeps only the pushes of certain processes at certain times. Older releases ignore this filter, so set it only after all cluster
-    /// members have answered a coverage query.
+    /// Keeps only the pushes of certain processes at certain times. Older releases silently ignore this filter. Set it only after all
+    /// servers have answered a coverage query (the list of each process's pushes), which shows that they are new enough.
     pub processes: Option<Arc<ProcessFilter>>,
-    /// Keeps only the profiles in this time range. Only function series use it, because their first and last bucket can extend beyond the
-    /// requested range.
+    /// Keeps only the profiles in this time range. Only queries for the values of functions over time use it, because their first and last
+    /// time bucket can extend beyond the requested range.
     pub within: Option<TimeRange>,
-    /// Patterns of functions to remove from the leaf end of each stack. Only trees and function series use them. The first pattern that
-    /// leaves at least one frame is applied. If every pattern would remove all frames, the stack is not changed.
+    /// Patterns for functions to remove from the leaf end of each stack. The patterns are tried in order, and the first that leaves at
+    /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for trees and for
+    /// functions over time use them.
     pub leaf_skips: Vec<FunctionRegex>,
     /// A hint for tree queries that the caller needs only the stacks that pass through this function. Older releases ignore it and send all
     /// stacks.
     pub through: Option<String>,
-    /// Which stacks count, and how frames are shown. `call_site` and `leaf_skips` apply to its result.
+    /// The stack filter, which drops stacks and rewrites their frames. `call_site` and `leaf_skips` are applied afterwards, to the
+    /// rewritten stacks.
     pub stacks: Option<Arc<StackFilter>>,
 }
 

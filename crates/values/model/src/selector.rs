@@ -65,7 +65,7 @@ impl Matcher {
     pub fn new(name: &str, op: MatchOp, value: &str) -> Result<Self, StatusError> {
         if value.len() > TEXT_BYTES_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "a matcher's value is longer than {TEXT_BYTES_MAX} bytes"
+                "the value of a label matcher exceeds the limit of {TEXT_BYTES_MAX} bytes: shorten it"
             )));
         }
         let pattern = match op {
@@ -128,7 +128,7 @@ impl Selector {
     /// Parses a selector. A syntax error is `invalid_argument` and includes the position.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("the selector is longer than {TEXT_BYTES_MAX} bytes")));
+            return Err(StatusError::invalid_argument(format!("the label selector exceeds the limit of {TEXT_BYTES_MAX} bytes: shorten it")));
         }
         parse::parse(text).map(Self::from_matchers)
     }
@@ -179,7 +179,8 @@ impl Selector {
         self.matchers.iter().all(|matcher| matcher.matches_value(labels.value_or_empty(matcher.name())))
     }
 
-    /// Whether any label set with this value for `name` could match. Used to skip whole partitions.
+    /// Whether a series whose label `name` has this value could match the selector. Queries use it to skip all data of a service that
+    /// cannot match.
     pub fn admits(&self, name: &str, value: &str) -> bool {
         self.matchers.iter().filter(|matcher| matcher.name() == name).all(|matcher| matcher.matches_value(value))
     }

@@ -1,11 +1,11 @@
-//! Label queries that list only services and profile types. They can be answered from the metadata of partitions, without reading any
-//! series.
+//! Label queries that list only services and profile types. They can be answered without reading any series, because the metadata of a
+//! block lists its services and their profile types.
 
 use crate::query::PartialQuery;
 use crate::{Labels, ProfileType, label_name};
 
-/// Returns the label names that the query lists, if it can be answered from metadata. That requires a query without matchers or a profile
-/// type, in which every listed label can be derived from a service name and a profile type id.
+/// Returns the label names that the query lists, if the query can be answered from the list of services and their profile types alone. Such
+/// a query has no matchers and no profile type. Each label that it lists must follow from a service name and a profile type id.
 pub fn listed_labels(query: &PartialQuery) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
     let (selection, names) = match query {

@@ -9,7 +9,8 @@ pub(crate) fn merge_sorted<T>(
     order: impl Fn(&T, &T) -> Ordering,
     mut add: impl FnMut(&mut T, T) -> bool,
 ) -> Vec<T> {
-    // Fast path: in a function table, each function has a single point, and merging two of them needs no new list.
+    // Fast path for two lists with one item each. This is common: in a table of functions, each function has a single point. Merging the
+    // two needs no new list.
     if let ([one], [other]) = (&mut left[..], &right[..])
         && order(one, other) == Ordering::Equal
     {
@@ -18,7 +19,7 @@ pub(crate) fn merge_sorted<T>(
     let is_after = |early: &[T], late: &[T]| {
         early.last().zip(late.first()).is_none_or(|(early, late)| order(early, late) == Ordering::Less)
     };
-    // Fast path: parts usually cover consecutive time ranges.
+    // Fast path: partial results usually cover consecutive time ranges, so one list can simply be appended to the other.
     if is_after(&left, &right) {
         left.append(&mut right);
         return left;

@@ -23,8 +23,8 @@ pub fn source_map_id(service: &str, version: &str, script: &str) -> String {
     format!("{:032x}", xxh3_128([service, version, script].join("\0").as_bytes()))
 }
 
-/// Returns a hash of a source map's content, which distinguishes it from a corrected map for the same script. An upload sends the hash as
-/// `otel_file_id`.
+/// Returns a hash of a source map's content. If a corrected map is uploaded for the same script, the hash distinguishes the two versions.
+/// An upload sends the hash as `otel_file_id`.
 pub fn content_id(map: &[u8]) -> String {
     format!("{:032x}", xxh3_128(map))
 }

@@ -1,7 +1,7 @@
 //! Stack filters, which select the stacks that count in a query and control how their frames are shown (docs/filters.md). The rules mean
 //! the same as in `go tool pprof`.
 //!
-//! Every client writes a filter as one text, such as `own focus=checkout granularity=line`. `flamelake_symbols` applies it.
+//! A client writes a filter as one string, such as `own focus=checkout granularity=line`. The crate `flamelake_symbols` applies it.
 
 mod frame_match;
 mod position;
@@ -15,9 +15,11 @@ pub use self::text::write_term;
 use crate::StatusError;
 use crate::package::{Origin, Symbol};
 
-/// The maximum number of `focus` rules in a filter. Each rule needs one bit per stack.
+/// The maximum number of `focus` rules in a filter. It is limited because each stack has one bit per rule, which records whether the rule
+/// matched.
 pub const FOCUS_RULES_MAX: usize = 24;
-/// The name prefix of the tenant settings that override which functions count as a service's own code. The service name follows the prefix.
+/// The prefix of the names of tenant settings such as `own-code/checkout`. Such a setting overrides which functions of the named service
+/// count as its own code, as opposed to libraries.
 pub const OWN_CODE_SETTING: &str = "own-code/";
 
 /// What a rule does with the frames that it matches.
@@ -35,13 +37,13 @@ pub enum Action {
     ShowFrom,
     /// Removes the callees of the innermost matching frame.
     PruneFrom,
-    /// Treats the matching frames as the service's own code.
+    /// Treats the matching frames as the service's own code, as opposed to library or runtime code.
     AsOwn,
     /// Treats the matching frames as library code.
     AsLibrary,
 }
 
-/// The unit of code that one frame of a result represents.
+/// Whether one frame of a result represents a function, a package, a file or a source line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Granularity {
     /// One frame per function.
@@ -63,26 +65,27 @@ pub struct StackFilter {
     /// The rules, each with the frames that it applies to. A stack must match every `focus` rule. For each other action, one matching rule
     /// is enough.
     pub rules: Vec<(Action, FrameMatch)>,
-    /// Whether to hide all frames that are not own code.
+    /// Whether to show only the frames of the service's own code, and hide those of libraries and the runtime.
     pub is_own_only: bool,
-    /// The unit of code that one frame of the result represents.
+    /// Whether one frame of the result represents a function, a package, a file or a source line.
     pub granularity: Granularity,
-    /// The tenant's overrides of what counts as own code, by service. The querier adds them, so they are not part of the filter's text
-    /// form.
+    /// For each service, the tenant's settings that reclassify functions as the service's own code or as library code. The querier adds
+    /// them, so they are not part of the filter's text form.
     pub corrections: BTreeMap<String, Self>,
-    /// The labels that samples keep in a pprof export, or `*` for all. They are not part of the filter's text form.
+    /// The names of the labels to keep on the samples of a pprof export, or `*` for all. They are not part of the filter's text form.
     pub labels: Vec<String>,
 }
 
 impl StackFilter {
-    /// Parses a tenant's override of what counts as own code. It may contain only `as_own` and `as_library` rules.
+    /// Parses a tenant's setting that reclassifies functions as a service's own code or as library code. It may contain only `as_own` and
+    /// `as_library` rules.
     pub fn parse_correction(text: &str) -> Result<Self, StatusError> {
         let filter = Self::parse(text)?;
         let corrects = filter.rules.iter().all(|(action, _)| matches!(action, Action::AsOwn | Action::AsLibrary));
         if corrects && !filter.is_own_only && filter.granularity == Granularity::Function {
             return Ok(filter);
         }
-        Err(StatusError::invalid_argument("an own-code setting may contain only as_own=… and as_library=… terms"))
+        Err(StatusError::invalid_argument("an own-code setting, which classifies functions as the service's own code or as libraries, may contain only as_own=… and as_library=… terms"))
     }
 
     /// Whether the filter leaves all stacks unchanged.
@@ -90,20 +93,20 @@ impl StackFilter {
         *self == Self::default()
     }
 
-    /// Whether the filter can drop stacks and so reduce the total. Rules that remove frames count too, because a stack without frames is
-    /// dropped.
+    /// Whether the filter can drop stacks and so reduce the total. This is also true for rules that only remove frames, because a stack
+    /// that loses all its frames is dropped.
     pub fn drops_stacks(&self) -> bool {
         let keeps = |action: &Action| matches!(action, Action::PruneFrom | Action::AsOwn | Action::AsLibrary);
         self.is_own_only || !self.rules.iter().all(|(action, _)| keeps(action))
     }
 
-    /// Whether the result depends on what counts as own code.
+    /// Whether applying the filter requires classifying functions as the service's own code, library code or runtime code.
     pub fn needs_origins(&self) -> bool {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())
     }
 
-    /// Returns the origin of a service's function after the `as_own` and `as_library` rules. The last matching rule wins, and the query's
-    /// rules come after the tenant's.
+    /// Classifies a function as the service's own code, library code or runtime code, taking `as_own` and `as_library` rules into account.
+    /// The last matching rule wins. The rules of the query come after those in the tenant's settings.
     pub fn origin(&self, service: &str, symbol: Symbol<'_>) -> Origin {
         let guess = symbol.origin();
         let rules = self.corrections.get(service).into_iter().flat_map(|stored| &stored.rules).chain(&self.rules);

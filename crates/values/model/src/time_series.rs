@@ -19,9 +19,10 @@ pub enum ExemplarKind {
 /// A validated time series query.
 #[derive(Clone, Debug)]
 pub struct TimeSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
+    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first bucket ends at `start`, so the query also reads
+    /// the `step_ms` before it.
     pub selection: Selection,
-    /// The samples to count. Time series use only the filter's `call_site` and `stacks`.
+    /// The samples to count. Time series use only the filter's fields `call_site` and `stacks`, and ignore the others.
     pub filter: SampleFilter,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
@@ -32,36 +33,38 @@ pub struct TimeSeriesQuery {
 }
 
 impl TimeSeriesQuery {
-    /// The last point of the grid `start, start+step, …` that is not after `end`. Later profiles fall into no bucket.
+    /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`. Profiles after that timestamp
+    /// are not counted.
     pub fn last_point(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 }
 
-/// A candidate for a point's exemplar. Candidates with the same profile id are summed when parts are merged.
+/// A profile that may become the exemplar of a point, which is the profile with the highest value. When partial results are merged, the
+/// values of entries with the same profile id are summed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialExemplar {
     /// When the profile was taken.
     pub timestamp: TimestampMs,
     /// The profile's id.
     pub profile_id: ProfileId,
-    /// The profile's total within the group.
+    /// The sum of the profile's values in the series that have this point's group-by label values.
     pub value: i64,
     /// The labels that all series of the profile share, except the group-by labels.
     pub labels: Labels,
 }
 
-/// One point of a partial series.
+/// One point of a time series in a partial result, before it is merged with the results of other blocks and servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialPoint {
-    /// Right edge of the bucket.
+    /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Wrapping sum of profile totals.
     pub sum: i64,
-    /// Number of profiles in the sum, which is the divisor for AVERAGE.
+    /// The number of profiles in the sum. A query with the aggregation `AVERAGE` divides the sum by it.
     pub profiles: u64,
-    /// All candidates for the point's exemplar, sorted by profile id. Empty unless the query requests exemplars. The exemplar can be chosen
-    /// only after all parts are merged.
+    /// All profiles that may become the point's exemplar, sorted by profile id. Empty unless the query requests exemplars. The
+    /// highest-value profile can be chosen only after all partial results are merged.
     pub exemplars: Vec<PartialExemplar>,
     /// Annotations that the server added when these profiles were pushed, sorted and distinct. Only the first
     /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX) are kept.
@@ -72,13 +75,14 @@ impl PartialPoint {
     /// Maximum number of annotations per point. Keeping the first in sort order makes the result independent of the order of merges.
     pub const ANNOTATIONS_MAX: usize = 64;
 
-    /// The candidate with the highest value. In a tie the smallest id wins, so that the layout of the data does not matter.
+    /// Returns the point's exemplar: the profile with the highest value. In a tie the smallest id wins, so that the choice does not depend
+    /// on how the data is stored.
     pub fn exemplar(&self) -> Option<&PartialExemplar> {
         self.exemplars.iter().min_by_key(|exemplar| (std::cmp::Reverse(exemplar.value), exemplar.profile_id))
     }
 }
 
-/// The time series of one group. Empty buckets have no point.
+/// The time series for one combination of group-by label values. A time bucket without profiles has no point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialTimeSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -94,7 +98,7 @@ pub fn merge_time_series(parts: impl IntoIterator<Item = Vec<PartialTimeSeries>>
     all
 }
 
-/// Merges one more part into a result of [`merge_time_series`].
+/// Merges one more partial result into a result of [`merge_time_series`].
 pub(crate) fn add_time_series(all: &mut Vec<PartialTimeSeries>, part: Vec<PartialTimeSeries>) {
     let by_group = |series: &PartialTimeSeries, other: &PartialTimeSeries| series.group.cmp(&other.group);
     for part in sorted_parts(part) {
@@ -112,7 +116,8 @@ fn by_time(left: &PartialPoint, right: &PartialPoint) -> Ordering {
     left.timestamp.cmp(&right.timestamp)
 }
 
-/// Returns a part as a list of sorted parts. Parts are normally sorted already; one that is not is split into single points.
+/// Splits a partial result into pieces that are each sorted, as merging requires. It is normally sorted already, and is returned as one
+/// piece. Otherwise each point becomes a piece.
 fn sorted_parts(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
     let is_sorted = part.is_sorted_by(|series, next| series.group < next.group)
         && part.iter().all(|series| series.points.is_sorted_by(|point, next| point.timestamp < next.timestamp));
@@ -151,7 +156,7 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
 }
 
 impl PartialExemplar {
-    /// Adds another part's contribution to the same profile.
+    /// Adds the value that another partial result has for the same profile.
     fn add(&mut self, piece: &Self) {
         self.timestamp = self.timestamp.min(piece.timestamp);
         self.value = self.value.wrapping_add(piece.value);

@@ -1,7 +1,10 @@
 //! Finds the k heaviest nodes of a sum of trees without merging the trees (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
 //! The result is the same as that of [`Tree::view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
 //!
-//! An example with k = 2, in which two members have these totals below the root, and first send two nodes each:
+//! Each server (*member*) sends a *local top-k*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the
+//! smallest total that the flame graph shows. If the result is uncertain, the querier sends a new request (*demand*) for specific nodes.
+//!
+//! In this example, k = 2. Two members have the following totals below the root, and each first sends two nodes:
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
@@ -43,26 +46,28 @@ pub use self::local::{Demand, LocalTopK, LocalTopKNode, PrunedTreeSet};
 pub use self::source_tree::SourceTree;
 pub use self::whole::{KnownTries, WholeTrees};
 
-/// An exact sum of trees that has not been merged yet.
+/// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
+/// merging everything is slow.
 #[derive(Clone, Debug, Default)]
 pub struct TreeSet {
     trees: Vec<SourceTree>,
-    /// The memory of `trees`, as the sum of their [estimates](Self::weigh).
+    /// The bytes of memory for `trees`, as the sum of the [estimate](Self::weigh) for each tree.
     bytes: usize,
-    /// The sum of the trees that exceeded the memory limit for unmerged trees, or that were already merged when they were added.
+    /// One tree that holds the sum of all trees that are not kept apart. These either exceeded the memory limit for unmerged trees, or
+    /// arrived already merged.
     merged: Tree,
-    /// Which nodes to send to another process.
+    /// The querier's request, which says which nodes must be included when these trees are sent to another process.
     demand: Demand,
 }
 
 impl TreeSet {
-    /// Creates an empty tree set for a query with this demand.
+    /// Creates an empty set of trees. `demand` says which nodes the querier needs.
     pub fn new(demand: Demand) -> Self {
         Self { demand, ..Self::default() }
     }
 
-    /// Returns the memory of the tree set, excluding call tries that a cache accounts for. If the demand is for all nodes, it includes the
-    /// memory that merging them may need.
+    /// Returns the bytes of memory for the trees. It excludes call tries (the paths without values) whose memory is already charged to a
+    /// cache. If the querier needs all nodes, it includes the memory that merging the trees may need.
     pub fn memory_bytes(&self) -> usize {
         self.bytes + self.merged.memory_bytes()
     }
@@ -72,7 +77,7 @@ impl TreeSet {
         self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// Returns the memory of the tree set, excluding all its [call tries](Self::tries).
+    /// Returns the bytes of memory for the trees, excluding all [call tries](Self::tries), which hold the paths of the unmerged trees.
     pub fn value_bytes(&self) -> usize {
         self.trees.iter().map(SourceTree::value_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
@@ -86,12 +91,12 @@ impl TreeSet {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
 
-    /// Lists the call tries of the trees that have not been merged.
+    /// Lists the call trie (the paths without values) of each tree that has not been merged.
     pub fn tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(SourceTree::trie)
     }
 
-    /// Adds the tree of one source.
+    /// Adds a tree without merging it, such as the tree of one service in one block.
     pub fn add(&mut self, tree: SourceTree) {
         if !tree.is_empty() {
             self.bytes += self.weigh(&tree);
@@ -99,12 +104,14 @@ impl TreeSet {
         }
     }
 
-    /// Like [`add`](Self::add), but merges the tree by function name if the unmerged trees would need more than `bytes_max`. That saves
-    /// memory, because trees repeat the same paths. Earlier trees stay unmerged, so only the excess causes extra work.
+    /// Like [`add`](Self::add), but if the unmerged trees would then need more than `bytes_max`, the new tree is merged by function name.
+    /// That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the trees beyond the
+    /// limit cost time to merge.
     pub fn add_within(&mut self, mut tree: SourceTree, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
-        // Two kinds of tree are never merged. A local top-k has its own upper bound for the nodes that it omits, which merging would lose.
-        // A tree from another process already fits into the memory that the querier offered for it.
+        // Two kinds of tree are never merged. A tree with only a server's heaviest nodes has an upper bound for the omitted nodes, which
+        // merging would lose. A complete tree from another process needs no merging, because it was sent only if it fits the querier's
+        // memory limit.
         let stays_apart = tree.bound() > 0 || (tree.trie().is_received() && !self.demand.is_all());
         if !stays_apart && self.weigh(&tree) > room {
             tree.detach();
@@ -115,16 +122,16 @@ impl TreeSet {
         self.add(tree);
     }
 
-    /// Returns a copy of the tree set for another demand. Each tree [holds on to](SourceTree::with_cache_entry) `keeper`, the cache entry that
-    /// accounts for its memory.
+    /// Returns a copy of this cached set of trees for a new query, which needs the nodes in `demand`. Each copied tree [holds on
+    /// to](SourceTree::with_cache_entry) `cache_entry`, the cache entry to which its memory is charged.
     #[must_use]
-    pub fn share(&self, demand: Demand, keeper: &Arc<dyn Any + Send + Sync>) -> Self {
+    pub fn share(&self, demand: Demand, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(demand) };
-        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(keeper))));
+        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(cache_entry))));
         shared
     }
 
-    /// Adds a tree that is merged by name already.
+    /// Adds a plain [`Tree`], whose nodes are already merged by function name. It is merged with the other such trees of this set.
     pub fn add_merged(&mut self, mut tree: Tree) {
         // Merge the smaller tree into the larger, so that the larger is never in memory twice.
         if self.merged.len() < tree.len() {
@@ -135,7 +142,8 @@ impl TreeSet {
         }
     }
 
-    /// Adds all trees of another tree set. Trees that would take the unmerged trees above `bytes_max` are merged by function name.
+    /// Adds all trees of another set. A tree is merged by function name if keeping it apart would take the memory of the unmerged trees
+    /// above `bytes_max`.
     pub fn append(&mut self, other: Self, bytes_max: usize) {
         self.add_merged(other.merged);
         for tree in other.trees {
@@ -143,8 +151,8 @@ impl TreeSet {
         }
     }
 
-    /// Adds all trees of another tree set, multiplied by a positive weight. Integer weights keep equal values equal, so the same nodes are
-    /// shown however the rows are spread over sources.
+    /// Adds all trees of another set, with their values multiplied by a positive weight. The weight is an integer, so no rounding occurs.
+    /// The nodes that are shown therefore do not depend on how the data is spread over blocks and servers.
     pub fn append_weighted(&mut self, other: Self, weight: i64) {
         for mut tree in other.into_trees() {
             if weight != 1 {
@@ -154,14 +162,14 @@ impl TreeSet {
         }
     }
 
-    /// Whether appending these tree sets to each other only moves their trees, so that nothing is merged by name or copied.
+    /// Whether combining these sets only moves their trees, without merging or copying any nodes.
     pub(crate) fn is_append_cheap(tree_sets: &[&Self], bytes_max: usize) -> bool {
         tree_sets.iter().all(|tree_set| tree_set.merged.is_empty())
             && tree_sets.iter().map(|tree_set| tree_set.bytes).sum::<usize>() <= bytes_max
     }
 
-    /// Merges the complete trees by function name, which is slow but needs the least memory. Local top-k lists are not merged, because each
-    /// has its own upper bound for omitted nodes.
+    /// Merges all complete trees by function name, which is slow but needs the least memory. Trees that have only a server's heaviest nodes
+    /// are not merged, because each has its own upper bound for the omitted nodes.
     pub fn shrink(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
             tree.merge_into(&mut self.merged);
@@ -169,14 +177,14 @@ impl TreeSet {
         self.bytes = self.trees.iter().map(|tree| self.weigh(tree)).sum();
     }
 
-    /// Merges the complete trees by function name, and returns the result. Local top-k lists are not included.
+    /// Merges all complete trees by function name, and returns the result. Trees that have only a server's heaviest nodes are left out.
     pub fn into_tree(mut self) -> Tree {
         self.shrink();
         self.merged
     }
 
-    /// Merges whole trees into one, in the form that takes the least memory and the least work for each later query. Returns false and
-    /// leaves them unmerged if that tree would need much more than `bytes_max`.
+    /// Merges the complete trees into a single tree with its own call trie. This form takes the least memory, and is the fastest for later
+    /// queries to reuse. Returns false and leaves the trees unmerged if the result would need more than twice `bytes_max`.
     pub fn compact(&mut self, bytes_max: usize) -> bool {
         let mut trees = std::mem::replace(self, Self::new(self.demand.clone())).into_trees();
         if let [tree] = &mut trees[..] {
@@ -189,10 +197,10 @@ impl TreeSet {
         self.trees.len() <= 1
     }
 
-    /// Estimates the additional memory that a lazy merge of this tree set needs to find `max_nodes` nodes.
+    /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn merge_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
-        // The merged part is copied into a source tree, with scratch arrays.
+        // The search first converts `self.merged` to the form of the other trees, which needs a copy and scratch arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 

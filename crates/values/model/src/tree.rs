@@ -1,8 +1,8 @@
-//! Trees of function names with exact values. Flame graphs, diffs and the tree encoding are derived from them.
+//! Trees of function names with exact values. Flame graphs, diffs and the API's tree encoding are derived from them.
 //!
-//! A tree is never truncated. [`Tree::view`] truncates once, for rendering, so the result does not depend on how the rows were spread over
-//! sources. Merging is associative and commutative, because a node is identified by its path of names and its value is a wrapping sum.
-//! Parents are stored before their children, so one backward pass computes all totals.
+//! A tree is never truncated while it is built or merged. [`Tree::view`] truncates only once, for rendering, so the result does not depend
+//! on how the data was spread over blocks and servers. Merging is associative and commutative, because a node is identified by its path of
+//! names and its value wraps on overflow. Parents are stored before their children, so one backward pass computes all totals.
 
 mod names;
 mod numbering;
@@ -36,7 +36,8 @@ pub const ROOT: u32 = 0;
 pub struct Tree {
     nodes: Vec<Node>,
     names: NameInterner,
-    /// Node indexes, keyed by parent and name. A node that directly follows its parent, as most do, needs no entry.
+    /// Finds the index of a node by its parent and name. Most nodes are stored directly after their parent, and need no entry because that
+    /// position is checked first.
     children: HashTable<u32>,
     hasher: foldhash::fast::RandomState,
 }
@@ -117,7 +118,8 @@ impl Tree {
         self.nodes.len() * size_of::<Node>() + self.children.allocation_size() + self.names.memory_bytes()
     }
 
-    /// Number of nodes that remain after truncation to `max_nodes`. Ties are kept, so it can be much larger than `max_nodes`.
+    /// Counts the nodes that remain after truncation to the `max_nodes` heaviest. All nodes that tie with the lightest of those are kept,
+    /// so the count can be much larger than `max_nodes`.
     pub fn count_drawn(&self, max_nodes: Option<usize>) -> usize {
         let totals = self.totals();
         let min = truncation_threshold(&totals[1..], max_nodes);
@@ -186,7 +188,7 @@ impl Tree {
         }
     }
 
-    /// Merges another tree, and returns the index in this tree of each of its nodes.
+    /// Merges `other` into this tree. For each node of `other`, it returns the index of the corresponding node in this tree.
     pub fn merge_numbered(&mut self, other: &Self) -> Vec<u32> {
         let names: Vec<u32> =
             (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
@@ -220,7 +222,8 @@ impl Tree {
         self.nodes.iter().skip(1).map(|node| (node.parent, self.names.get(node.name), node.value))
     }
 
-    /// Like [`iter`](Self::iter), with the id of each name. Work on a name can then be done once for all its nodes.
+    /// Like [`iter`](Self::iter), but yields the id of each name instead of its text. A caller can then process each name once, instead of
+    /// once per node.
     pub fn iter_ids(&self) -> impl ExactSizeIterator<Item = (u32, u32, i64)> + DoubleEndedIterator + Clone {
         self.nodes[1..].iter().map(|node| (node.parent, node.name, node.value))
     }
@@ -245,10 +248,12 @@ impl Tree {
         *sum = sum.wrapping_add(value);
     }
 
-    /// Finds or creates a child. Stacks share their outer frames and end in long runs of single children, which need no hashing.
+    /// Finds or creates the child of `parent` with this name id. Most stacks end in a long chain of single children, and those are found
+    /// without hashing.
     #[inline]
     pub(crate) fn child(&mut self, parent: u32, name: u32) -> u32 {
-        // Try the node right after the parent first. If the parent is the last node, the new child takes that place.
+        // First check whether the child is the node that is stored directly after the parent. If the parent is the last node, a new child
+        // is stored there.
         match self.nodes.get(parent as usize + 1) {
             Some(next) if (next.parent, next.name) != (parent, name) => return self.indexed_child(parent, name),
             Some(_) => {}
@@ -308,7 +313,7 @@ impl Tree {
         self.names.get(name)
     }
 
-    /// Returns a node's name together with its label id. The root has an empty name and a reserved id.
+    /// Returns a node's name together with the small id by which drawing code looks it up. The root has an empty name and a reserved id.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
         match node {
             ROOT => Label::ROOT,

@@ -1,5 +1,5 @@
-//! Usage groups and sampling (docs/ingest.md#usage-groups-and-sampling). Groups attribute usage to an owner, and sampling
-//! decides what share of their profiles is kept.
+//! Usage groups and sampling (docs/ingest.md#usage-groups-and-sampling). A usage group is a named selector that attributes pushed profiles
+//! to an owner, such as a team. Sampling decides what share of a group's profiles is kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::StatusError;
 use crate::selector::Selector;
 
-/// Maximum number of groups per tenant.
+/// Maximum number of usage groups per tenant.
 const GROUPS_MAX: usize = 50;
-/// The group of the series that match no other group.
+/// The name of the usage group for series that match none of the configured groups.
 pub const OTHER_GROUP: &str = "other";
 
-/// Named groups, each with a selector. A name may contain `${labels.NAME}`, which is replaced with the series' value. Cheap to clone.
+/// The usage groups of a tenant: named selectors that attribute pushed profiles to an owner. A name may contain `${labels.NAME}`, which is
+/// replaced with the value of that label in the series. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UsageGroups {
     groups: Arc<[Group]>,
@@ -81,7 +82,7 @@ impl UsageGroups {
         self.groups.iter().map(|group| (group.name.clone(), group.selector.to_string())).collect()
     }
 
-    /// The groups that a series belongs to. Unlike in queries, a matcher never matches a missing label.
+    /// Returns the usage groups that a series belongs to. Unlike in queries, a matcher never matches a missing label.
     pub fn matching(&self, labels: &[(String, String)]) -> Vec<UsageGroup> {
         let value = |name: &str| labels.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
         let belongs = |group: &&Group| {
@@ -148,9 +149,11 @@ impl Sampling {
         self.usage_groups.is_empty()
     }
 
-    /// The probability for a series in these groups, and the group that sets it. `None` if no rule applies.
+    /// Returns the probability of keeping a profile of a series in these usage groups, and the group whose rule sets it. `None` if no rule
+    /// applies.
     ///
-    /// The lowest probability wins. Groups with templated names are considered only if no rule matches a plain name.
+    /// The lowest probability wins. Groups whose names are built from label values are considered only if no group with a fixed name has a
+    /// rule.
     pub fn rule<'a>(&self, groups: &'a [UsageGroup]) -> Option<(&'a UsageGroup, f64)> {
         let of = |group: &'a UsageGroup| {
             let known = self.usage_groups.get(&group.name);

@@ -1,4 +1,5 @@
-//! The time span and period of the profiles in a merged profile. Partial results carry them in the matching pprof fields.
+//! The start time, duration and sampling period of the profiles that make up a merged profile. Partial results carry them in the
+//! corresponding pprof fields.
 
 use crate::scan::RawProfile;
 

@@ -1,4 +1,5 @@
-//! The steps that turn a profile into frames. Each thread reuses one decoder, so once its buffers have grown it allocates only the frame.
+//! The steps that turn a pushed profile into *profile frames*, the normalised form that is sent to ingesters. Each thread reuses one
+//! decoder. Once its buffers have grown, it allocates memory only for the resulting profile frames.
 
 use std::borrow::Cow;
 
@@ -38,8 +39,8 @@ pub struct ProfileStats {
     pub time_nanos: i64,
 }
 
-/// The string data and content hash of a profile that arrived as [`Tables`], and so has no pprof
-/// message.
+/// The string data and content hash of a profile that was converted from another format to [`Tables`]. They replace the bytes of a
+/// pprof message, which such a profile does not have.
 #[derive(Debug)]
 struct TableContent {
     texts: Vec<u8>,
@@ -54,7 +55,8 @@ pub struct Decoder {
     profile: RawProfile,
     /// Size of the uncompressed message.
     bytes: usize,
-    /// `None` if the profile arrived as a pprof message, which is then in the inflater's buffer.
+    /// Set if the profile was converted from another format. `None` if it arrived as a pprof message, which is then in the decompression
+    /// buffer.
     tables: Option<TableContent>,
     rewritten: Vec<u8>,
     /// Maximum stack depth, copied from the limits by `validate`.
@@ -134,8 +136,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// Lists the JavaScript frames of a validated profile that a source map could resolve. An entry
-    /// without a file is a placeholder that keeps the positions aligned.
+    /// Lists the JavaScript frames of a validated profile that a source map could resolve. An entry with an empty file name cannot be
+    /// resolved. It is included so that the replacements can later be matched to the frames by list position.
     pub fn list_script_frames(&self, language: Language) -> Vec<ScriptFrame> {
         crate::script_frames::list(&self.profile, self.texts(), language)
     }
@@ -197,7 +199,7 @@ impl Decoder {
         self.profile.sample_types.iter().map(|t| (self.text(t.kind), self.text(t.unit)))
     }
 
-    /// Keeps the value columns whose flag is set. Columns beyond the end of `keep` are kept too.
+    /// Keeps only the value columns (sample types) whose entry in `keep` is true. Columns beyond the end of `keep` are kept too.
     pub fn retain_sample_types(&mut self, keep: &[bool]) {
         let is_kept = |column: usize| keep.get(column).copied().unwrap_or(true);
         if (0..self.profile.sample_types.len()).all(is_kept) {
@@ -217,8 +219,8 @@ impl Decoder {
         self.profile.values = values;
     }
 
-    /// Replaces all samples with one that holds their sums and has no stack or labels. Sums saturate. Negative values count as 0, as in
-    /// [`normalise`](Self::normalise).
+    /// Replaces all samples with a single sample that holds their sums and has no stack or labels. Sums saturate. Negative values count as
+    /// 0, as in [`normalise`](Self::normalise).
     pub fn strip(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
@@ -250,7 +252,7 @@ impl Decoder {
         self.normalised.negatives
     }
 
-    /// Groups the remaining samples by the labels of their future series. `series_labels` may be in any order.
+    /// Groups the normalised samples by the labels of the series in which they will be stored. `series_labels` may be in any order.
     ///
     /// # Errors
     /// If the labels of all groups are too large together.
@@ -258,9 +260,10 @@ impl Decoder {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
-    /// Writes one frame per distinct `service_name`, sorted by that name. Groups that were removed from `split` are skipped.
+    /// Writes one profile frame (the normalised form that is sent to an ingester) per distinct `service_name`, sorted by that name. Groups
+    /// of samples that were removed from `split` are skipped.
     ///
-    /// All frames get the same id, because an ingester identifies a profile by service and id together.
+    /// All profile frames get the same id, because an ingester identifies a profile by service and id together.
     ///
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
@@ -271,7 +274,8 @@ impl Decoder {
         self.writer.frames(&source, split, id)
     }
 
-    /// Runs all steps, without relabel rules and label checks.
+    /// Runs all steps from pprof bytes to profile frames (the normalised form that is sent to ingesters). It applies no relabel rules and
+    /// does not check labels.
     ///
     /// # Errors
     /// The error of the first step that fails.
@@ -314,7 +318,7 @@ impl Decoder {
     }
 }
 
-/// The bytes that the profile's string spans point into.
+/// Returns the buffer that holds the profile's strings, which the profile refers to by offset and length.
 fn message<'a>(inflater: &'a Inflater, tables: Option<&'a TableContent>) -> &'a [u8] {
     tables.map_or_else(|| inflater.bytes(), |tables| &tables.texts)
 }

@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 
 use crate::merge::PprofBuilder;
 
-/// Number of nodes that a profile is truncated to before rendering, unless the request asks for more.
+/// Before a DOT graph is built, the profile's call tree is truncated to this many nodes, or to the requested number of graph nodes if that
+/// is larger.
 pub const DOT_SOURCE_NODES: usize = 512;
 /// Default number of nodes in the graph.
 pub const DOT_NODES_DEFAULT: usize = 100;
@@ -16,7 +17,7 @@ pub const DOT_NODES_DEFAULT: usize = 100;
 #[derive(Debug, Default)]
 struct Graph {
     nodes: BTreeMap<u32, Weight>,
-    /// Weight by caller and callee. The flag is set if the edge skips functions that are not drawn.
+    /// The sum of sample values for each (caller, callee) edge. The flag is set if the edge skips functions that are not drawn.
     edges: BTreeMap<(u32, u32), (i64, bool)>,
     total: i64,
 }

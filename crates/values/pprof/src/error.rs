@@ -55,10 +55,10 @@ pub enum DecodeError {
     /// The bytes were recognised as something else, such as an HTML page.
     #[error("this is {0}, not a pprof profile; check the address that it was read from")]
     Foreign(String),
-    /// The message is inconsistent.
+    /// The message is valid protobuf, but its content is inconsistent. The text describes the problem.
     #[error("profile is malformed: {0}")]
     Malformed(String),
-    /// The message is a comparison of two profiles.
+    /// The profile is a saved comparison of two profiles, made with `pprof -diff_base`.
     #[error(
         "this is a comparison that pprof has saved with -diff_base, not a profile: send each of the two compared profiles separately"
     )]
@@ -71,7 +71,7 @@ pub enum DecodeError {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The profile's time is outside the ingestion window.
+    /// The profile's time is older or further in the future than the tenant's limits allow.
     #[error(
         "{}", describe_age(*time_ns, *now_ns, *older_s, *newer_s)
     )]
@@ -115,7 +115,7 @@ pub enum DecodeError {
     },
     /// A group of samples has no `service_name` label, for example because a relabel rule removed
     /// it.
-    #[error("a group of samples has no label service_name; relabel rules must keep it")]
+    #[error("some samples of the profile have no label service_name; check that no relabel rule removes it")]
     NoServiceName,
     /// The named table has more entries than a 32-bit index can address.
     #[error("profile is too large: its number of {0} does not fit into 32 bits")]
@@ -154,7 +154,8 @@ impl DecodeError {
         }
     }
 
-    /// Replaces the error with [`Self::Foreign`] if the bytes are recognisable. Naming their format helps more than a byte offset.
+    /// Replaces the error with [`Self::Foreign`] if the bytes are recognisably something other than pprof, such as an HTML page. Naming
+    /// what was sent helps the user more than a byte offset.
     pub fn or_foreign(self, bytes: &[u8]) -> Self {
         describe_foreign(bytes).map_or(self, Self::Foreign)
     }
@@ -164,7 +165,8 @@ impl DecodeError {
 fn describe_foreign(bytes: &[u8]) -> Option<String> {
     const INSPECTED_BYTES: usize = 512;
     const QUOTED_BYTES: usize = 80;
-    /// If the bytes are not all UTF-8, a valid prefix of this length still counts as text (in another encoding).
+    /// If the bytes start with this many bytes of valid UTF-8, they count as text even if invalid bytes follow. The text is then probably
+    /// in another encoding.
     const TEXT_MIN: usize = 16;
     if bytes.starts_with(b"FLR\0") {
         return Some("a JFR recording".to_owned());

@@ -1,15 +1,16 @@
-//! The frame: one normalised profile of one service in flat arrays, as the distributor sends it to an ingester.
+//! The *profile frame*: one normalised profile of one service in flat arrays, as the distributor sends it to an ingester. It is unrelated
+//! to a stack frame.
 //!
-//! All code after the distributor works on frames, so no profile is decompressed, parsed or validated twice.
+//! All code after the distributor works on profile frames, so no profile is decompressed, parsed or validated twice.
 //!
-//! `split` guarantees these invariants:
+//! The module `split`, which builds them, guarantees these invariants:
 //! - Every index is in range.
 //! - `strings[0]` is empty, and all strings are UTF-8.
 //! - Stacks are distinct and list the leaf first.
 //! - Values are not negative, and no sample is all zero.
-//! - Groups are distinct and sorted by their labels, and their sample ranges are consecutive.
+//! - Groups of samples are distinct and sorted by their labels, and their sample ranges are consecutive.
 //!
-//! `decode` rechecks those whose violation could make a reader panic: ranges, UTF-8 and signs.
+//! `decode` checks again only the invariants whose violation could make a reader panic: index ranges, UTF-8 and the signs of values.
 
 mod codec;
 mod deltas;
@@ -132,7 +133,8 @@ pub struct Line {
 pub struct Location {
     /// Index into [`Frame::mappings`].
     pub mapping: u32,
-    /// The address; 0 = unknown. For symbolised code, `split` has rebased it together with its mapping.
+    /// The address, or 0 if it is unknown. If the location has function names, the address and its mapping have been shifted to a range
+    /// that is the same in every process.
     pub address: u64,
     /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,
@@ -143,7 +145,7 @@ pub struct Location {
     pub lines_end: u32,
 }
 
-/// The samples that share a label set. Each sample type of a group becomes one series.
+/// The samples of a profile that have the same labels. They are stored as one series per sample type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
     /// Series labels sorted by name, without those derived from the sample type (`__type__`, `__unit__`, `__profile_type__`).
@@ -168,7 +170,7 @@ pub struct Frame {
     pub period: i64,
     /// The table that every [`StringRef`] points into.
     pub strings: StringTable,
-    /// Value of the label `service_name`, which is the partition key. It is the same in all groups.
+    /// The value of the label `service_name`, by which stored data is partitioned. It is the same for all samples of this profile frame.
     pub service_name: StringRef,
     /// Value of label `__name__`.
     pub name: StringRef,
@@ -194,9 +196,9 @@ pub struct Frame {
     pub sample_stacks: Vec<u32>,
     /// The values in row-major order: `sample_types.len()` values per sample.
     pub sample_values: Vec<i64>,
-    /// Span id of each sample, 0 = none; empty if no sample has one.
+    /// The span id of each sample, or 0 for a sample without one. Empty if no sample has a span id.
     pub sample_spans: Vec<u64>,
-    /// Trace id of each sample, zeros = none; empty if no sample has one.
+    /// The trace id of each sample, or all zeros for a sample without one. Empty if no sample has a trace id.
     pub sample_traces: Vec<[u8; 16]>,
 }
 

@@ -10,8 +10,8 @@ use crate::texts::{StringBuffers, add_text};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
-/// Names and paths above this length are left unchanged, because a small profile can refer to one
-/// long string many times.
+/// Names and paths longer than this many bytes are left unchanged. That bounds the processing time, because a small profile can refer to
+/// one long string many times.
 const TEXT_BYTES_MAX: usize = 512;
 /// Maximum total size of the function names that are generated for one profile.
 const NAMES_BYTES_MAX: usize = 8 << 20;
@@ -45,8 +45,8 @@ pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &
     }
 }
 
-/// Appends the file name to functions of scripting languages that share a name. Special methods
-/// such as `__init__` always get the file name, because most classes have them.
+/// In scripting languages, functions in different files often have the same name. This appends the file name to such functions. Special
+/// methods such as `__init__` always get the file name, because most classes have them.
 pub(crate) fn disambiguate_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let texts = StringBuffers { message, rewritten };
     let text = |at: i64| {

@@ -13,14 +13,14 @@ type State = foldhash::fast::RandomState;
 
 const OPEN: &[u8] = b"[go.shape.";
 
-/// Whether a stored function is an instance of a generic Go function. Its system name then still
-/// has the type arguments that were removed from its name.
+/// Whether a stored function is an instantiation of a generic Go function. If so, the type arguments were removed from `name`, but are
+/// still in `system_name`.
 pub fn is_go_instance(name: &str, system_name: &str) -> bool {
     name != system_name && system_name.contains("[go.shape.")
 }
 
-/// Removes every `[go.shape.…]` group from all strings, then merges the functions and locations that have become equal. Changed strings are
-/// appended to `rewritten`.
+/// Removes every list of type arguments, `[go.shape.…]`, from all strings. Then merges the functions and locations that have become equal.
+/// Changed strings are appended to `rewritten`.
 ///
 /// In a CPU profile, the full name of a function is kept as its system name, because profile-guided optimisation needs it.
 pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
@@ -56,8 +56,7 @@ fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, Stat
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
-        // Skip empty names. They fall back to the system name, so flame graphs would show the type
-        // arguments.
+        // Skip functions with an empty name. Flame graphs show the system name for those, so it must not get the type arguments back.
         if profile.strings[function.name as usize].len == 0 {
             continue;
         }
@@ -68,8 +67,8 @@ fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, Stat
     }
 }
 
-/// Whether any string may contain type arguments. This quick check rules out most profiles: the
-/// strings are adjacent in the message, so one search covers them all.
+/// Whether any string may contain Go type arguments. This quick check rules out most profiles. The strings are adjacent in the message, so
+/// a single search covers them all.
 fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     let start = strings.iter().map(|span| span.start).min().unwrap_or(0);
     let end = strings.iter().map(|span| span.start + span.len).max().unwrap_or(0);
@@ -77,8 +76,8 @@ fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     texts.is_none_or(|texts| memmem::find(texts, OPEN).is_some())
 }
 
-/// Removes the `[go.shape.…]` groups from a string. `None` if there is nothing to remove. An
-/// unbalanced group and everything after it are left unchanged.
+/// Removes the lists of type arguments, `[go.shape.…]`, from a string. `None` if there is nothing to remove. If a list lacks its closing
+/// bracket, it and everything after it are left unchanged.
 fn without_type_parameters(text: &[u8]) -> Option<Vec<u8>> {
     let mut clean: Option<Vec<u8>> = None;
     let mut rest = text;

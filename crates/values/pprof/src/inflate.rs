@@ -1,7 +1,9 @@
-//! Decompresses gzip, or copies plain input, into a reused buffer that is bounded by the size limit. The magic bytes decide which.
+//! Decompresses gzip input, or copies uncompressed input, into a reused buffer that is bounded by the size limit. The magic bytes show
+//! whether the input is gzip.
 //!
-//! The fast path is a single libdeflate call. libdeflate silently stops after the first gzip member. Input that may contain a second member
-//! or trailing bytes therefore goes through a streaming decoder, which reads to the end. The size in the gzip trailer is only a hint.
+//! A gzip file can consist of several concatenated streams, called *members*. The fast path is a single libdeflate call, which silently
+//! stops after the first member. Input that may contain a second member or trailing bytes therefore goes through a streaming decoder, which
+//! reads to the end. The size in the gzip trailer is only a hint.
 
 use std::io::Read as _;
 
@@ -13,14 +15,14 @@ use crate::error::DecodeError;
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The start of a gzip member: the magic bytes and 8 for deflate, the only compression method.
 const MEMBER: [u8; 3] = [0x1f, 0x8b, 8];
-/// Minimum size of a member's header and trailer together.
+/// The minimum size of the header and trailer of one gzip stream together.
 const MEMBER_BYTES_MIN: usize = 18;
 /// The highest compression ratio that DEFLATE can reach.
 const RATIO_MAX: usize = 1032;
 /// Maximum number of nested gzip layers. Some clients compress a profile that their library has already compressed.
 const LAYERS_MAX: usize = 3;
 
-/// Owns the buffer of decompressed bytes. The buffer keeps its largest size, so later runs neither allocate nor zero it.
+/// A gzip decompressor that owns its output buffer. The buffer keeps its largest size, so later calls neither allocate nor zero it.
 pub struct Inflater {
     /// The fast decompressor, which reads only the first gzip member and ignores the rest.
     libdeflate: Decompressor,
@@ -49,8 +51,8 @@ impl Inflater {
     /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `limit` bytes, and the buffer
     /// grows to at most `limit + 1`.
     ///
-    /// Bytes after a member are detected by checking the size in the trailer and searching for the next member's magic. Trailing garbage
-    /// that happens to end in the member's size goes unnoticed, and the member is returned.
+    /// To detect bytes after the first gzip stream, it checks the size in the last four bytes and searches for the magic bytes of another
+    /// stream. If trailing garbage happens to end in the correct size, it goes unnoticed, and the content of the stream is returned.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`] above the limit. [`DecodeError::Gzip`] if the stream is truncated, damaged, followed by garbage, or has
@@ -62,8 +64,8 @@ impl Inflater {
         } else {
             self.copy(input, limit)?
         }
-        // No supported format starts with the gzip magic, so output that starts with it must be
-        // compressed again.
+        // No supported profile format starts with the gzip magic bytes. If the output starts with them, the input was compressed more than
+        // once, so decompress it again.
         for layer in 1.. {
             if !self.bytes().starts_with(&MAGIC) {
                 break;
@@ -105,8 +107,8 @@ impl Inflater {
     }
 
     fn gzip(&mut self, input: &[u8], limit: usize) -> Result<(), DecodeError> {
-        // One byte beyond the limit reveals that the output is too large. The ratio keeps a tiny input with a forged trailer from
-        // allocating a large buffer.
+        // Allow one byte more than the limit, to detect output that is too large. Also cap the buffer by the highest possible compression
+        // ratio, so that a tiny input with a forged size cannot allocate much memory.
         let most = limit.saturating_add(1).min(input.len().saturating_mul(RATIO_MAX));
         let hint = size_hint(input).ok_or(DecodeError::Gzip("it is cut short"))?;
         self.reserve(hint.min(most).max(1));
@@ -118,7 +120,7 @@ impl Inflater {
                 Ok(())
             }
             Err(DecompressionError::InsufficientSpace) if room > limit => Err(DecodeError::TooLarge { limit }),
-            // The input has several members, trailing bytes, or a wrong size in its trailer.
+            // The input has several concatenated gzip streams, trailing bytes, or a wrong size in its trailer.
             Ok(_) | Err(DecompressionError::InsufficientSpace) => self.stream(input, limit),
             Err(DecompressionError::BadData) => Err(DecodeError::Gzip("it is damaged or cut short")),
         }
@@ -150,8 +152,8 @@ fn size_hint(input: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(*trailer) as usize)
 }
 
-/// Whether the input consists of one member: it ends with that member's size and contains no other member header. A false negative only
-/// costs the slow path.
+/// Whether the input is a single gzip stream: it ends with the size of that stream's output and contains no other gzip header. A wrong
+/// `false` is harmless, because the input then only takes the slow path.
 fn is_single_member(input: &[u8], used: usize) -> bool {
     size_hint(input).is_some_and(|size| size as u32 == used as u32)
         && memmem::find(&input[MAGIC.len()..], &MEMBER).is_none()

@@ -32,8 +32,8 @@ const MARKS: [(Language, &str); 13] = [
     (Language::Rust, "main.rs"),
     (Language::Rust, "core.rs"),
 ];
-/// For each byte, a bit mask of the marks that start with it. `ENDS` does the same for their last byte. A profile has many strings and few
-/// match, so most are ruled out by two lookups.
+/// For each byte value, a bit mask of the entries in `MARKS` that start with it. `ENDS` does the same for their last byte. A profile has
+/// many strings and few of them match, so these two lookups rule out most.
 const STARTS: [u16; 256] = marks_by_byte(true);
 const ENDS: [u16; 256] = marks_by_byte(false);
 
@@ -79,7 +79,7 @@ impl Language {
         })
     }
 
-    /// Detects the language from the first string that starts or ends with a mark.
+    /// Detects the language from the first string that has a prefix or suffix which is typical of a language.
     pub(crate) fn from_texts<'a>(mut texts: impl Iterator<Item = &'a [u8]>) -> Self {
         texts.find_map(Self::of_text).unwrap_or(Self::Unknown)
     }

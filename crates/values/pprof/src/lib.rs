@@ -1,4 +1,5 @@
-//! Converts pprof bytes to normalised frames, and merges samples back into pprof. No I/O, no async.
+//! Converts pprof bytes to *profile frames*, the normalised form that is sent to ingesters. It also merges samples back into pprof. No I/O,
+//! no async.
 //!
 //! For ingestion, each thread reuses one [`Decoder`]. It starts with `decode` (decompress and scan), or with `take` for the [`Tables`] of
 //! other formats. The remaining steps are `language` → `validate` → `fix_go` → `normalise` → `split` → `into_frames`.

@@ -10,7 +10,8 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Maps the content of a list to the index of its first occurrence.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListInterner {
-    /// Each slot holds the upper 32 bits of the hash, then the index. At most half of the slots are used.
+    /// The slots of the hash table. Each holds the upper 32 bits of a list's hash, and the list's index in its lower 32 bits. At most half
+    /// of the slots are used.
     slots: Vec<u64>,
     /// A random hash seed, so that a sender cannot choose lists that collide.
     seed: u64,
@@ -31,7 +32,8 @@ impl ListInterner {
         self.seed = foldhash::fast::RandomState::default().hash_one(count);
     }
 
-    /// Returns the index of an equal list, or inserts `new` and returns it. `is_same` compares the list with the one at an index.
+    /// Returns the index of a known list that equals `list`. If there is no such list, it records `list` under the index `new` and returns
+    /// `new`. `is_same` must compare `list` with the known list at an index.
     #[inline(always)]
     pub(crate) fn intern(&mut self, list: &[u32], new: u32, is_same: impl Fn(u32) -> bool) -> u32 {
         let hash = self.hash(list);
@@ -47,7 +49,7 @@ impl ListInterner {
         self.probe(self.hash(list), is_same).ok()
     }
 
-    /// Returns the index of the matching list, or as the error the free slot where it belongs.
+    /// Returns `Ok` with the index of the matching list, or `Err` with the free slot in which a new list with this hash belongs.
     #[inline(always)]
     fn probe(&self, hash: u64, is_same: impl Fn(u32) -> bool) -> Result<u32, usize> {
         let mask = self.slots.len() - 1;

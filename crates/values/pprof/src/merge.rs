@@ -51,7 +51,8 @@ pub struct FunctionParts<'a> {
     pub start_line: i64,
 }
 
-/// An interned mapping, with the offset that rebases addresses into it.
+/// An interned mapping. It includes the offset that translates addresses from the caller's copy of the mapping to the interned one, which
+/// may start at another address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRef {
     pub(crate) index: u32,
@@ -74,7 +75,8 @@ pub struct PprofMeta {
 }
 
 impl PprofMeta {
-    /// Metadata for the result of an API query that ends at `end`. The period is a constant per profile name, as API clients expect.
+    /// Creates the profile-level fields for the result of an API query that ends at `end`. The sampling period is not taken from the data:
+    /// API clients expect a fixed value for each profile name.
     pub fn for_api_query(profile_type: &ProfileType, end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
@@ -116,14 +118,14 @@ pub struct PprofBuilder {
     location_index: HashTable<u32>,
     stack_index: HashTable<u32>,
     go_pgo: Option<GoPgo>,
-    /// Caches the result of `callee` for each leaf location.
+    /// Caches the result of the method `callee` for each leaf location: a copy of the location without its line number.
     callees: HashMap<u32, u32, State>,
     state: State,
     coverage: Coverage,
 }
 
 impl PprofBuilder {
-    /// The time span and period of the profiles merged so far.
+    /// Returns the earliest start, the total duration and the longest sampling period of the profiles merged so far.
     pub fn coverage(&self) -> Coverage {
         self.coverage
     }
@@ -231,9 +233,10 @@ impl PprofBuilder {
         self.location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 
-    /// Interns a pseudo-location that encodes a label, with the label's name as its file and the
-    /// value as its system name. Placed at the root of a stack, it prevents samples with different
-    /// labels from being merged. The final query result converts it to a real label.
+    /// Interns a pseudo-location that encodes a label. Its file name is the label's name, and its system name is the label's value.
+    ///
+    /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
+    /// real label.
     pub fn intern_label_marker(&mut self, name: &str, value: &str) -> u32 {
         self.location_of(FunctionParts { name: LABEL_MARKER, system_name: value, filename: name, start_line: 0 })
     }
@@ -268,10 +271,10 @@ impl PprofBuilder {
         Ok(())
     }
 
-    /// Gives each location without a function a name made from its address, so that every viewer shows it.
+    /// Gives a name to each location that has no function, so that every viewer shows it. The name is made from the location's address.
     ///
-    /// The address and the mapping stay unchanged, including the flag that functions are missing, so `go tool pprof` can still symbolise
-    /// it.
+    /// The address and the mapping stay unchanged, and the mapping is still marked as lacking functions. `go tool pprof` can therefore
+    /// still symbolise the location.
     pub fn name_addresses(&mut self) {
         for at in 0..self.locations.len() {
             let Location { mapping, address, lines_start, lines_end, .. } = self.locations[at];
@@ -323,7 +326,7 @@ impl PprofBuilder {
         at
     }
 
-    /// Adds a value to a stack without trimming it for PGO.
+    /// Adds a value to a stack as it is, without trimming the stack for profile-guided optimisation (PGO).
     pub(crate) fn add(&mut self, stack: &[u32], value: i64) {
         let locations = &self.stack_locations;
         let ends = &self.stack_ends;
@@ -364,8 +367,8 @@ impl PprofBuilder {
         at
     }
 
-    /// A copy of the location with line 0 in its innermost function. The address is cleared too, because it would still distinguish the
-    /// lines.
+    /// Returns a copy of a location whose innermost function has the line number 0. The address is cleared too, because otherwise different
+    /// lines of the function would still be different locations.
     fn callee(&mut self, location: u32) -> u32 {
         if let Some(callee) = self.callees.get(&location) {
             return *callee;

@@ -1,10 +1,10 @@
 //! Applies the rules of docs/compatibility/ingest.md#normalisation to a validated profile: which samples are kept, and which are merged.
 //!
-//! Equal samples are merged in order of first appearance, using a hash table with an equality check. Unused entries are dropped and the
-//! rest renumbered only when `split` writes a frame, so that no table is copied twice.
+//! Equal samples are merged in order of first appearance, using a hash table with an equality check. Unused symbols are not removed here.
+//! The module `split` drops them when it writes the result, so that no table is copied twice.
 //!
-//! A flawed sample is repaired rather than dropped. A negative value counts as 0 and a [`StubLocation`] replaces missing parts of a stack, so the
-//! total matches the file's.
+//! A flawed sample is repaired rather than dropped, so that the total matches the file's. A negative value counts as 0, and a
+//! [`StubLocation`] replaces missing parts of a stack.
 
 use crate::id_map::{ABSENT, IdMap};
 use crate::list_interner::ListInterner;
@@ -25,7 +25,8 @@ impl StubLocation {
     /// Number of variants.
     pub(crate) const COUNT: usize = 3;
 
-    /// The stub at index `at`, or `None` if that is one of the profile's `locations` real locations.
+    /// Returns the placeholder that the location index `at` denotes, or `None` if it denotes a real location. `locations` is the number of
+    /// real locations in the profile.
     pub(crate) fn from_index(at: usize, locations: usize) -> Option<Self> {
         at.checked_sub(locations).map(|stub| [Self::Unknown, Self::NoStack, Self::Truncated][stub])
     }
@@ -38,11 +39,12 @@ pub(crate) struct NormalisedSamples {
     function_ids: IdMap,
     /// Index of each line's function, [`ABSENT`] for unknown ones.
     pub(crate) line_functions: Vec<u32>,
-    /// Index of each location's mapping. One past the last mapping means the shared empty mapping.
+    /// The index of each location's mapping. Locations without a valid mapping share an empty one, whose index is the number of real
+    /// mappings.
     pub(crate) location_mappings: Vec<u32>,
     /// The range of each distinct stack in the profile's `stack_locations`. A stack is leaf first and may contain a [`StubLocation`].
     pub(crate) stack_ranges: Vec<(u32, u32)>,
-    /// String indexes (key, value) of all label sets, sorted; set 0 is empty.
+    /// The (key, value) string indexes of all label sets, concatenated. The pairs of each set are sorted, and set 0 is the empty set.
     pub(crate) label_pairs: Vec<[u32; 2]>,
     pub(crate) label_set_ends: Vec<u32>,
     pub(crate) sample_stacks: Vec<u32>,
@@ -152,7 +154,8 @@ impl NormalisedSamples {
         self.line_functions.extend(profile.lines.iter().map(|line| functions.get(line.function_id)));
         let mappings = &self.mapping_ids;
         let none = profile.mappings.len() as u32;
-        // An unknown id yields `ABSENT`, which `min` turns into the shared empty mapping.
+        // An unknown mapping id yields `ABSENT`, the largest `u32`. `min` reduces it to the index of the empty mapping, which all locations
+        // without a valid mapping share.
         let mapping_of = |location: &RawLocation| match location.mapping_id {
             0 => none,
             id => mappings.get(id).min(none),
@@ -213,7 +216,7 @@ impl NormalisedSamples {
     }
 }
 
-/// Inserts stubs into stacks that are empty, refer to unknown locations, or are deeper than `depth_max`.
+/// Inserts placeholder locations into stacks that are empty, refer to unknown locations, or are deeper than `depth_max`.
 fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
     // Unlike `any`, `fold` has no early exit, so the compiler can vectorise it.
     let has_unknown = profile.stack_locations.iter().fold(false, |has, at| has | (*at == ABSENT));

@@ -1,7 +1,9 @@
-//! Applies `drop_frames` and `keep_frames`: removes the stack frames that the profile marks as uninteresting, and all their callees.
+//! Applies the pprof fields `drop_frames` and `keep_frames`: removes the stack frames that the profile marks as uninteresting, and all
+//! their callees.
 //!
 //! This follows how `go tool pprof` interprets `profile.proto`. Both fields are regular expressions that must match a whole function name,
-//! without its arguments. Frames on the root side of the first kept function always stay, so no stack is lost. Values never change.
+//! without its arguments. Matching frames at the root of a stack stay, up to the first frame that does not match, so no stack becomes
+//! empty. Values never change.
 
 use std::borrow::Cow;
 
@@ -17,7 +19,8 @@ use crate::texts::StringBuffers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PruneAction {
     Keep,
-    /// An inlined function is dropped. The location keeps only its callers and becomes the leaf.
+    /// One of the functions that are inlined in the location is dropped. The location keeps only the callers of that function, and becomes
+    /// the leaf of the stack.
     KeepAsLeaf,
     Remove,
 }

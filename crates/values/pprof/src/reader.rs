@@ -1,6 +1,7 @@
-//! Reads protobuf wire primitives from a slice. It is as strict as common decoders: no field 0, no overlong varints, no unbalanced groups.
+//! Reads protobuf wire primitives from a slice. Like common decoders, it rejects field number 0, overlong varints and unbalanced groups.
 //!
-//! Functions that are not inlined take the reader by value. A reference would force every reader into memory instead of registers.
+//! Functions that are not inlined take the reader by value. Passing a reference would force the compiler to keep every reader in memory
+//! instead of in registers.
 //!
 //! Scanning a profile is mostly reading varints, so short ones have fast paths here. A property test compares these with [`read_varint`].
 
@@ -154,8 +155,8 @@ impl<'a> Reader<'a> {
 
     /// Reads the value of a varint field, and checks its wire type.
     #[inline(always)]
-    pub fn int(&mut self, wire: u8) -> Result<u64, Fault> {
-        if wire == VARINT { self.varint() } else { Err(WRONG_TYPE) }
+    pub fn int(&mut self, wire_type: u8) -> Result<u64, Fault> {
+        if wire_type == VARINT { self.varint() } else { Err(WRONG_TYPE) }
     }
 
     /// Reads the next field if it is a varint with this field number, which must be below 16.
@@ -190,14 +191,14 @@ impl<'a> Reader<'a> {
 
     /// Returns a reader for a nested message, and checks its wire type.
     #[inline(always)]
-    pub fn message(&mut self, wire: u8) -> Result<Reader<'a>, Fault> {
-        if wire == BYTES { self.bytes().map(Reader::new) } else { Err(WRONG_TYPE) }
+    pub fn message(&mut self, wire_type: u8) -> Result<Reader<'a>, Fault> {
+        if wire_type == BYTES { self.bytes().map(Reader::new) } else { Err(WRONG_TYPE) }
     }
 
     /// Reads one occurrence of a repeated varint field, packed or not, and calls `each` for every value.
     #[inline(always)]
-    pub fn ints(&mut self, wire: u8, mut each: impl FnMut(u64)) -> Result<(), Fault> {
-        match wire {
+    pub fn ints(&mut self, wire_type: u8, mut each: impl FnMut(u64)) -> Result<(), Fault> {
+        match wire_type {
             VARINT => each(self.varint()?),
             BYTES => {
                 let mut packed = Reader::new(self.bytes()?);
@@ -212,9 +213,9 @@ impl<'a> Reader<'a> {
 
     /// Skips the value of an unknown field.
     #[inline(always)]
-    pub fn skip(&mut self, number: u32, wire: u8) -> Result<(), Fault> {
+    pub fn skip(&mut self, number: u32, wire_type: u8) -> Result<(), Fault> {
         let mut copy = *self;
-        copy.skip_nested(number, wire, GROUPS_MAX)?;
+        copy.skip_nested(number, wire_type, GROUPS_MAX)?;
         *self = copy;
         Ok(())
     }

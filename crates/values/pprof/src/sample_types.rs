@@ -12,7 +12,8 @@ use crate::texts::StringBuffers;
 
 type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 
-/// Flags the columns to keep: the first among those with the same type and unit. `None` if there are no duplicates.
+/// Returns a flag for each value column that says whether to keep it. Of several columns with the same type and unit, only the first is
+/// kept. `None` if there are no such duplicates.
 ///
 /// # Errors
 /// If two columns have the same type and unit but different values.

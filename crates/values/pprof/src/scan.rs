@@ -10,12 +10,14 @@ use crate::reader::{BYTES, Fault, Reader, VARINT};
 use crate::short_varints;
 use crate::stack_ids::StackIds;
 
-/// The size of the tables is checked each time this much input has been scanned.
+/// The memory of the parsed tables is checked against its limit each time this many bytes of input have been scanned.
 const CHECK_EVERY_BYTES: usize = 64 << 10;
-/// Maximum table memory per byte of input. Real profiles need up to 7, but a two-byte empty entry can occupy 64 bytes.
+/// Maximum bytes of memory for the parsed tables per byte of input. Real profiles need up to 7. Hostile input could need far more, because
+/// an empty entry of two bytes can occupy 64 bytes in memory.
 const TABLE_BYTES_PER_INPUT_BYTE: usize = 10;
 
-/// The position of a string. Offsets past the end of the message point into the rewritten strings.
+/// The offset and length of a string in the pprof message. An offset past the end of the message refers to a second buffer, which holds
+/// strings that were added or rewritten.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) start: u32,
@@ -267,8 +269,8 @@ impl RawProfile {
     #[inline(always)]
     fn field(&mut self, reader: &mut Reader<'_>, message: &[u8]) -> Result<(), Fault> {
         let (number, wire) = reader.tag()?;
-        // The numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match guard
-        // prevents a jump table, which the CPU predicts less well than a chain of comparisons.
+        // The field numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match
+        // guard makes the compiler emit a chain of comparisons, which the CPU predicts better than a jump table.
         match number {
             6 => {
                 let len = reader.message(wire)?.rest.len() as u32;
@@ -348,7 +350,8 @@ impl RawProfile {
         Ok(())
     }
 
-    /// Reads the packed location ids in `bytes[1..=len]`. The surrounding bytes are needed by the vectorised decoder.
+    /// Reads the packed location ids in `bytes[1..=len]`. `bytes` also includes the data before and after them, because the vectorised
+    /// decoder reads beyond both ends.
     #[inline(never)]
     fn packed_ids(&mut self, bytes: &[u8], len: usize) -> Result<(), Fault> {
         if !short_varints::read(Level::new(), bytes, len, &mut self.stack_locations) {
@@ -427,7 +430,7 @@ impl RawValueType {
     }
 }
 
-/// Narrows a string index to 32 bits. One that does not fit stays out of range, so that validation rejects it.
+/// Narrows a string index to 32 bits. An index that does not fit becomes a value that is still out of range, so that validation rejects it.
 fn text_index(at: i64) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }

@@ -8,16 +8,16 @@ use crate::language::Language;
 use crate::scan::{RawFunction, RawProfile};
 use crate::texts::{StringBuffers, add_text};
 
-/// Frames with a name or path above this length are not resolved, because a small profile can refer
-/// to one long string many times.
+/// Frames whose name or path is longer than this many bytes are not resolved. That bounds the processing time, because a small profile can
+/// refer to one long string many times.
 const TEXT_BYTES_MAX: usize = 512;
 /// Maximum number of frames per profile that are looked up in source maps.
 const FRAMES_MAX: usize = 50_000;
 
-/// Returns one frame for each line that has a column number, followed by one frame with column 0
-/// for each script. The latter let the server warn the sender when a source map cannot be used
-/// because columns are missing. The list is empty if the profile has no script of the service
-/// itself.
+/// Lists the JavaScript frames that source maps could resolve: one for each line that has a column number.
+///
+/// One more entry with column 0 follows for each script. These entries let the server warn the sender if a script has a source map but the
+/// profile lacks columns. The list is empty if the profile has no script that belongs to the service, as opposed to its libraries.
 pub(crate) fn list(profile: &RawProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();
@@ -67,9 +67,8 @@ fn is_own_script(file: &str) -> bool {
     [".js", ".mjs", ".cjs"].iter().any(|end| path.ends_with(end)) && !path.contains("node_modules/")
 }
 
-/// Replaces frames with their source-mapped originals, which are in the order of [`list`]. Each
-/// line gets its own function entry, because a minified bundle has many functions with the same
-/// name.
+/// Replaces JavaScript frames with their original names and positions from source maps. The originals must be in the order of [`list`].
+/// Each line gets its own function entry, because minified code has many different functions with the same name.
 pub(crate) fn replace(
     profile: &mut RawProfile,
     message: &[u8],
@@ -101,8 +100,8 @@ pub(crate) fn replace(
         line.line = original.line.into();
         last_id = id;
     }
-    // Clear the names of functions that are no longer used. One could have the same name as its
-    // replacement, which would then be treated as a name clash.
+    // Clear the names of functions that no line refers to any more. If such a function had the same name as its replacement, a later step
+    // would wrongly treat the two as a name clash.
     let used: HashSet<u64> = profile.lines.iter().map(|line| line.function_id).collect();
     profile.functions.iter_mut().filter(|function| !used.contains(&function.id)).for_each(|function| function.name = 0);
 }

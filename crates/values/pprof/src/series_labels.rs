@@ -7,11 +7,11 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::frame::{Frame, Group};
 
-/// The labels of the series for value column `sample_type` of a group: the group's labels plus `__type__`, `__unit__` and
-/// `__profile_type__`.
+/// Returns the labels of the series that stores the value column `sample_type` of a group of samples. They are the group's labels plus
+/// `__type__`, `__unit__` and `__profile_type__`.
 ///
 /// # Panics
-/// If the group is not from this frame, or the column does not exist.
+/// If the group is not from this profile frame, or the column does not exist.
 pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels {
     let text = |at| frame.strings.get(at);
     let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
@@ -22,8 +22,8 @@ pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels
     let period_kind = sanitise_type_part(text(frame.period_type.kind));
     let period_unit = sanitise_type_part(text(frame.period_type.unit));
     let name = sanitise_type_part(group_name(frame, group));
-    // The label `__states__` lists sample types of the whole profile. Each series keeps only its
-    // own type, if that is listed.
+    // The label `__states__` lists all sample types of the profile that are snapshots, such as memory in use. In each series, keep only
+    // that series' own type, and only if it is listed.
     if labels.remove(label_name::STATES).is_some_and(|states| states.split(':').any(|state| state == kind)) {
         labels.set(label_name::STATES, &kind);
     }
@@ -50,7 +50,8 @@ pub fn series_fingerprint(frame: &Frame, group: &Group, sample_type: usize) -> u
     xxh3_128(&texts)
 }
 
-/// The group's `__name__`, which a relabel rule may have changed. Falls back to the frame's name.
+/// Returns the `__name__` label of a group of samples, which a relabel rule may have changed. If the group lacks it, returns the name of
+/// the whole profile.
 fn group_name<'a>(frame: &'a Frame, group: &Group) -> &'a str {
     let own = group.labels.iter().find(|(name, _)| frame.strings.get(*name) == label_name::NAME);
     own.map_or_else(|| frame.strings.get(frame.name), |(_, value)| frame.strings.get(*value))

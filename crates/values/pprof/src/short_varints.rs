@@ -1,20 +1,21 @@
-//! Decodes runs of one- and two-byte varints: the location ids in stacks, which make up most of a large profile.
+//! Decodes sequences of one- and two-byte varints: the location ids in stacks, which make up most of a large profile.
 //!
-//! The lengths follow no pattern, so a branch per varint is often mispredicted. Instead, vector instructions compute for each byte the
-//! number that would end there, and then keep only the numbers that really do.
+//! The lengths follow no pattern, so a branch per varint is often mispredicted. Instead, vector instructions first assume that a varint
+//! ends at every byte, and compute its value. They then discard the values for the bytes at which no varint ends.
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u8x16};
 
-/// Number of bytes decoded per iteration. Most stacks fit into one, which makes the loop exit predictable.
+/// The number of bytes that are decoded per loop iteration. Most stacks need only one iteration, so the CPU can predict when the loop ends.
 const RUN: usize = 64;
 /// Maximum number of unpacked fields that one call reads.
 const FIELDS_MAX: usize = 32;
 
-/// Appends the numbers in `bytes[1..=len]`. Returns false and appends nothing if one is longer than two bytes or is truncated.
+/// Decodes the varints in `bytes[1..=len]` and appends them to `out`. Returns false and appends nothing if a varint is longer than two
+/// bytes or is truncated.
 ///
-/// `bytes[0]` must be the last byte of a varint, such as the length prefix of a packed field. The result is also false unless at least
-/// [`RUN`] bytes follow the numbers. Their content is ignored.
+/// `bytes[0]` must be the last byte of a varint, such as the length prefix of a packed field. The function reads ahead, so it also returns
+/// false unless at least [`RUN`] bytes follow the varints. The content of those bytes is ignored.
 #[inline(always)]
 pub(crate) fn read(level: Level, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> bool {
     bytes.len() > len + RUN && bytes[len] < 0x80 && dispatch!(level, simd => read_runs(simd, bytes, len, out))
@@ -38,7 +39,8 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
     true
 }
 
-/// Writes the numbers that end in `run[1..]`. Returns a mask of the bytes in that range whose continuation bit is set.
+/// Decodes the varints whose last byte is in `run[1..]`, and writes them to `numbers`. Returns a bit mask of the bytes in that range whose
+/// continuation bit is set.
 #[inline(always)]
 fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
     let mut more = 0;

@@ -1,7 +1,8 @@
-//! Turns sample labels into series (docs/compatibility/ingest.md#sample-labels), and series into one frame per service.
+//! Divides a profile's samples into series by their labels (docs/compatibility/ingest.md#sample-labels). Then it writes one profile frame,
+//! the unit that is sent to an ingester, per service.
 //!
-//! There are two steps, so that the caller can relabel and validate each group in between. [`split`] lists the groups. `FrameWriter` then
-//! merges groups whose labels have become equal, and writes only the symbols that their samples use.
+//! There are two steps, so that the caller can relabel and validate each group of samples in between. [`split`] lists the groups.
+//! `FrameWriter` then merges groups whose labels have become equal, and writes only the symbols that their samples use.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -17,19 +18,19 @@ use crate::texts::StringBuffers;
 pub(crate) mod frames;
 mod rebase;
 
-/// Maximum total size of the labels of all groups of a profile. A profile stores a string once and
-/// can use it in every sample, so without this limit a small push could exhaust the memory that all
-/// tenants share.
+/// Maximum total size of the labels of all series that one profile creates. A profile stores a string once and can use it in every sample,
+/// whereas each series gets a copy. Without this limit, a small push could exhaust the memory that all tenants share.
 const LABEL_BYTES_MAX: usize = 64 << 20;
 /// The bytes that each label counts against [`LABEL_BYTES_MAX`] in addition to its name and value.
 const LABEL_OVERHEAD_BYTES: usize = 16;
 
-/// A profile's samples, grouped by labels. The caller may change labels and remove groups before the frames are written.
+/// A profile's samples, grouped by labels. The caller may change labels and remove groups before the samples are written out for the
+/// ingesters.
 #[derive(Clone, Debug, Default)]
 pub struct Split {
     /// The groups, in order of first appearance.
     pub groups: Vec<SplitGroup>,
-    /// The group, span id and trace id of each label set.
+    /// For each distinct set of sample labels: the index of its group in `groups`, and the span id and trace id that its labels contained.
     pub(crate) sets: Vec<SetIds>,
 }
 
@@ -41,7 +42,8 @@ pub struct SplitGroup {
     pub(crate) number: u32,
 }
 
-/// The group, span id and trace id of the samples with one label set.
+/// What one distinct set of sample labels resolves to: the group of samples that it belongs to, and the span id and trace id that it
+/// contained.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetIds {
     pub(crate) group: u32,
@@ -50,7 +52,7 @@ pub(crate) struct SetIds {
 }
 
 impl SetIds {
-    /// Stores the span id or trace id that a label holds. Returns true if the label is consumed, and false if it remains a label of the
+    /// Takes the span id or trace id from a label. Returns true if the label must be removed, and false if it remains a label of the
     /// series.
     fn take(&mut self, label: IdLabel, value: &[u8]) -> bool {
         let is_datadog = matches!(label, IdLabel::DatadogSpan | IdLabel::DatadogRoot);
@@ -65,8 +67,10 @@ impl SetIds {
     }
 }
 
-/// Returns the span id and trace id that the series labels give to all samples, and the labels that remain. A `profile_id` that holds a
-/// span id is removed, because SDKs send a new value with each push, and each value would create a series.
+/// Extracts a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the
+/// remaining labels.
+///
+/// A `profile_id` label that holds a span id is removed too. SDKs send a new value with each push, and each value would create a series.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);
@@ -83,7 +87,7 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
     (ids, labels)
 }
 
-/// Groups the label sets by their labels, ignoring span and trace ids.
+/// Groups the samples by their labels. Span and trace ids are ignored, so samples that differ only in them are in the same group.
 pub(crate) fn split(
     profile: &RawProfile,
     texts: StringBuffers<'_>,
@@ -95,7 +99,7 @@ pub(crate) fn split(
     let (of_series, series) = take_series_ids(series);
     let mut split = Split { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
-    // The labels of the current set that are not ids. Sets in which these are equal form one group.
+    // The labels of the current label set, without span and trace ids. Label sets that agree in these labels form one group.
     let mut own = Vec::new();
     let series_bytes = measure(series.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())));
     let mut label_bytes = 0;
@@ -137,7 +141,7 @@ fn measure<'a>(labels: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> usize {
 fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     let mut used = vec![false; normalised.label_set_ends.len()];
     normalised.sample_sets.iter().for_each(|set| used[*set as usize] = true);
-    // An empty profile still gets one group, which has only the series labels.
+    // Even an empty profile gets one group of samples, which has only the labels of the push.
     if let Some(unlabelled) = used.first_mut() {
         *unlabelled |= normalised.sample_sets.is_empty();
     }

@@ -1,13 +1,13 @@
-//! Resolves the location ids in stacks to indexes.
+//! Resolves the location ids in stacks to indexes into the location table.
 //!
-//! Stacks make up most of a profile and come before the location table. Their ids are therefore stored as 32-bit placeholders and resolved
-//! in one pass at the end.
+//! Stacks make up most of a profile, and come before the location table in the message. Their 64-bit ids are therefore first stored as
+//! 32-bit placeholders, and resolved in one pass at the end.
 
 use hashbrown::HashMap;
 
 use crate::id_map::{ABSENT, IdMap};
 
-/// Ids below this value are stored directly. Larger ids get a placeholder at or above it.
+/// A location id below this value is its own 32-bit placeholder. Larger ids are assigned placeholders from this value upwards.
 const WIDE_FROM: u64 = 1 << 31;
 
 /// The state for resolving the ids of one profile. Its memory is reused between profiles.
@@ -31,7 +31,7 @@ impl StackIds {
 
     #[cold]
     fn wide_placeholder(&mut self, id: u64) -> u32 {
-        // This cannot overflow: a message below 4 GiB holds fewer than 2³¹ wide ids.
+        // This cannot overflow: a message below 4 GiB holds fewer than 2³¹ ids that need more than 31 bits.
         let next = WIDE_FROM as u32 + self.wide.len() as u32;
         *self.wide.entry(id).or_insert(next)
     }

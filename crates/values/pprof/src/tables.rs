@@ -1,5 +1,5 @@
-//! Builds a profile sample by sample as tables, for formats other than pprof. The decoder uses the tables directly, which avoids encoding
-//! pprof only to parse it again.
+//! Builds a profile in memory, sample by sample, for formats other than pprof. The result has the same tables as a parsed pprof message.
+//! The decoder uses them directly, which avoids encoding pprof only to parse it again.
 //!
 //! The builder keeps an estimate of the profile's size as a pprof message and applies the size limit to that. Limits therefore mean the
 //! same in every format.
@@ -36,7 +36,7 @@ pub struct ProfileHeader {
     pub time_nanos: i64,
     /// Duration in nanoseconds.
     pub duration_nanos: i64,
-    /// If true, locations without a mapping are assigned to one that has `has_functions` set.
+    /// If true, all locations without a mapping are assigned to one placeholder mapping, which is marked as having function names.
     pub has_mapping: bool,
 }
 
@@ -44,7 +44,7 @@ pub struct ProfileHeader {
 #[derive(Clone, Debug, Default)]
 pub struct Tables {
     pub(crate) profile: RawProfile,
-    /// The bytes that the profile's string spans point into.
+    /// The concatenated strings of the profile, which the tables refer to by offset and length.
     pub(crate) texts: Vec<u8>,
     bytes: usize,
     content_hash: u128,
@@ -55,8 +55,8 @@ impl Tables {
     ///
     /// # Errors
     /// If the strings of the header exceed the size limit of a profile.
-    pub fn empty(head: &ProfileHeader) -> Result<Self, DecodeError> {
-        TablesBuilder::new(u32::MAX as usize).finish(head)
+    pub fn empty(header: &ProfileHeader) -> Result<Self, DecodeError> {
+        TablesBuilder::new(u32::MAX as usize).finish(header)
     }
 
     /// Estimated size of the profile as an uncompressed pprof message.
@@ -133,7 +133,8 @@ impl Tables {
     }
 }
 
-/// Splits a 64-bit number for hashing. Row and string indexes do not need this, because [`BYTES_MAX`] keeps them within 32 bits.
+/// Splits a 64-bit number into two 32-bit halves for hashing. Indexes of rows and strings need no splitting, because [`BYTES_MAX`] keeps
+/// them within 32 bits.
 fn halves(number: u64) -> [u32; 2] {
     [number as u32, (number >> 32) as u32]
 }
@@ -214,9 +215,9 @@ pub struct TablesBuilder {
     hash: Hash,
     /// The hash and index of each interned string.
     known: HashTable<(u64, u32)>,
-    /// The function and location ids for each interned string, if it is used as a function name.
+    /// Indexed by interned string: the ids of the function and the location that were created for that string as a function name.
     frames: Vec<NameIds>,
-    /// Location ids by function and line. Locations with line 0 are in `frames` instead.
+    /// Location ids, keyed by function and line number. Locations without a line number are in the field `frames` instead.
     locations: HashMap<(u64, i64), u64, Hash>,
 }
 
@@ -224,7 +225,7 @@ pub struct TablesBuilder {
 #[derive(Clone, Copy, Debug, Default)]
 struct NameIds {
     function: u64,
-    /// The location with line 0.
+    /// The id of the function's location that has no line number.
     location: u64,
 }
 
@@ -355,7 +356,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn mapping(&mut self, row: MappingRow, known: SymbolFlags) -> Result<u64, DecodeError> {
+    pub fn mapping(&mut self, row: MappingRow, symbol_flags: SymbolFlags) -> Result<u64, DecodeError> {
         self.count_bytes(4 * ROW_BYTES)?;
         let id = self.tables.profile.mappings.len() as u64 + 1;
         self.tables.profile.mappings.push(RawMapping {
@@ -365,23 +366,23 @@ impl TablesBuilder {
             file_offset: row.file_offset,
             filename: row.filename.into(),
             build_id: row.build_id.into(),
-            has_functions: known.functions,
-            has_filenames: known.filenames,
-            has_line_numbers: known.line_numbers,
-            has_inline_frames: known.inline_frames,
+            has_functions: symbol_flags.functions,
+            has_filenames: symbol_flags.filenames,
+            has_line_numbers: symbol_flags.line_numbers,
+            has_inline_frames: symbol_flags.inline_frames,
         });
         Ok(id)
     }
 
     /// Updates a mapping's flags for one more location. A flag stays set only if all locations have it, except `inline_frames`, where one
     /// is enough.
-    pub fn update_mapping_flags(&mut self, mapping: u64, known: SymbolFlags) {
+    pub fn update_mapping_flags(&mut self, mapping: u64, symbol_flags: SymbolFlags) {
         let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
-            mapping.has_functions &= known.functions;
-            mapping.has_filenames &= known.filenames;
-            mapping.has_line_numbers &= known.line_numbers;
-            mapping.has_inline_frames |= known.inline_frames;
+            mapping.has_functions &= symbol_flags.functions;
+            mapping.has_filenames &= symbol_flags.filenames;
+            mapping.has_line_numbers &= symbol_flags.line_numbers;
+            mapping.has_inline_frames |= symbol_flags.inline_frames;
         }
     }
 
@@ -435,7 +436,7 @@ impl TablesBuilder {
         sample.values_end = profile.values.len() as u32;
         sample.labels_end = profile.labels.len() as u32;
         profile.samples.push(sample);
-        // When encoded, most ids take two bytes and most values three.
+        // Estimate the sample's size as pprof, where most location ids take two bytes and most values three.
         let locations = sample.locations().len() * 2;
         let labels = sample.labels().len() * ROW_BYTES;
         self.count_bytes(4 + locations + values.len() * 3 + labels)
@@ -456,22 +457,22 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn finish(mut self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
-        for (kind, unit) in &head.sample_types {
+    pub fn finish(mut self, header: &ProfileHeader) -> Result<Tables, DecodeError> {
+        for (kind, unit) in &header.sample_types {
             let value_type = self.value_type(kind, unit)?;
             self.tables.profile.sample_types.push(value_type);
         }
-        self.tables.profile.period_type = self.value_type(&head.period_type.0, &head.period_type.1)?;
-        if head.has_mapping {
+        self.tables.profile.period_type = self.value_type(&header.period_type.0, &header.period_type.1)?;
+        if header.has_mapping {
             let known = SymbolFlags { functions: true, ..SymbolFlags::default() };
             let mapping = self.mapping(MappingRow::default(), known)?;
             let nowhere = self.tables.profile.locations.iter_mut().filter(|location| location.mapping_id == 0);
             nowhere.for_each(|location| location.mapping_id = mapping);
         }
         let mut tables = self.tables;
-        tables.profile.time_nanos = head.time_nanos;
-        tables.profile.duration_nanos = head.duration_nanos;
-        tables.profile.period = head.period;
+        tables.profile.time_nanos = header.time_nanos;
+        tables.profile.duration_nanos = header.duration_nanos;
+        tables.profile.period = header.period;
         tables.content_hash = tables.hash();
         Ok(tables)
     }

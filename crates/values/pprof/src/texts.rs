@@ -1,10 +1,11 @@
-//! Access to the strings of a scanned profile. Span offsets address the message, followed by a buffer of rewritten strings.
+//! Access to the strings of a scanned profile. A string is addressed by offset and length (a *span*). Offsets count through the pprof
+//! message, and continue in a second buffer that holds rewritten strings.
 
 use std::borrow::Cow;
 
 use crate::scan::Span;
 
-/// The two buffers that spans point into.
+/// The two buffers that hold a profile's strings: the pprof message, and the strings that were added or rewritten.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StringBuffers<'a> {
     pub(crate) message: &'a [u8],

@@ -1,8 +1,8 @@
-//! Applies `max_nodes` to pprof results (docs/compatibility/query.md#merged-profiles). The leaf ends of light stacks become one location,
-//! `other`.
+//! Applies `max_nodes` to pprof results (docs/compatibility/query.md#merged-profiles). Where a stack continues into nodes that are too
+//! light, the rest of it is replaced by one location, `other`.
 //!
-//! As in a flame graph, weights are summed per path of function names, including inlined ones. The threshold is also the same: the total of
-//! the n-th heaviest node. All nodes that tie with it are kept.
+//! As in a flame graph, a node is a path of function names, including inlined ones, and its weight is its total. The threshold is also the
+//! same: the total of the n-th heaviest node. All nodes that tie with it are kept.
 
 use hashbrown::HashMap;
 
@@ -10,12 +10,12 @@ use crate::frame::Line;
 use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
-/// The file name of the mapping that marks where a partial result has truncated a stack. No real
-/// path contains a zero byte.
+/// A server may truncate stacks in its partial result. It marks the point with a location whose mapping has this file name. No real path
+/// contains a zero byte.
 const TRUNCATION_MARKER: &str = "\0cut";
 
-/// The figures from the flame graph of the same samples. They are used to check a profile whose
-/// stacks were truncated in the partial results.
+/// The numbers of a flame graph that was built from the same samples as a profile. If servers have truncated the profile's stacks in
+/// advance, these numbers verify that the result is still correct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedTruncation {
     /// The sum of all sample values.
@@ -32,10 +32,10 @@ pub struct ExpectedTruncation {
 struct Paths {
     parents: Vec<u32>,
     totals: Vec<i64>,
-    /// For each sample, how many locations at the root end it shares with the one before it.
+    /// For each sample, the number of locations at the root end of its stack that are the same as in the previous sample.
     shared: Vec<u32>,
-    /// The tree node of each remaining location of each sample. For a location with inlined
-    /// functions, it is the node of the innermost one.
+    /// For each sample, the tree nodes of the locations that it does not share with the previous sample. A location with inlined functions
+    /// is represented by the node of the innermost function.
     ends: Vec<u32>,
 }
 
@@ -89,7 +89,8 @@ impl Paths {
         Some(*least)
     }
 
-    /// Counts each sample's locations from the root up to the first one with a node below the threshold.
+    /// For each sample, counts the locations to keep. They run from the root to just before the first location with a node whose total is
+    /// below `least`.
     fn kept_locations(&self, builder: &PprofBuilder, least: i64) -> Vec<usize> {
         let mut is_kept = vec![true; self.parents.len()];
         for node in 1..self.parents.len() {
@@ -137,10 +138,10 @@ impl PprofBuilder {
         self.strings.get(self.mappings[mapping as usize].filename) == TRUNCATION_MARKER
     }
 
-    /// Completes the truncation of stacks that the partial results cut to the paths of a flame
-    /// graph. Returns `false`, and changes nothing, if the samples do not match `expected`. That
-    /// happens if they are not the samples of that flame graph, or if some are negative or have no
-    /// function.
+    /// Completes a truncation that the servers began, when they shortened their stacks to the paths that a flame graph shows.
+    ///
+    /// Returns `false`, and changes nothing, if the samples do not match `expected`. That happens if the flame graph was built from other
+    /// samples, or if some samples are negative or have no function.
     #[must_use]
     pub fn finish_truncation(&mut self, expected: ExpectedTruncation) -> bool {
         let paths = Paths::of(self);
@@ -179,8 +180,8 @@ impl PprofBuilder {
         }
     }
 
-    /// Interns the location `other`. It is added last, unless the program itself has a function of
-    /// that name without a file or line.
+    /// Interns the location `other`, which replaces the truncated end of a stack. It is added as the last location, unless the program has
+    /// a real function `other` without a file or line, which is then reused.
     fn other_location(&mut self) -> u32 {
         let function = self.function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
         let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_truncation_marker(*mapping)) {

@@ -21,9 +21,10 @@ pub struct ProfileLimits {
     pub max_samples: usize,
     /// Maximum number of labels on a sample (`max_profile_stacktrace_sample_labels`).
     pub max_sample_labels: usize,
-    /// Maximum number of locations in a stack (`max_profile_stacktrace_depth`). Deeper stacks lose their middle.
+    /// Maximum number of locations in a stack (`max_profile_stacktrace_depth`). A deeper stack is shortened by removing locations from its
+    /// middle.
     pub max_depth: usize,
-    /// Maximum length of a string in bytes (`max_profile_symbol_value_length`). Longer strings lose their start.
+    /// Maximum length of a string in bytes (`max_profile_symbol_value_length`). A longer string is shortened by removing its start.
     pub max_symbol_length: usize,
     /// Profiles that are at least this old are rejected.
     pub reject_older_than: Duration,
@@ -49,7 +50,7 @@ impl Default for ProfileLimits {
     }
 }
 
-/// Validates a profile of `bytes` uncompressed bytes whose string spans point into `message`.
+/// Validates a profile whose uncompressed size is `bytes`. `message` is the buffer that holds the profile's strings.
 pub(crate) fn validate(
     profile: &mut RawProfile,
     message: &[u8],
@@ -80,8 +81,8 @@ pub(crate) fn validate(
     check_not_compared(profile, message)
 }
 
-/// Refuses a comparison saved by `pprof -diff_base`, which holds both profiles and negates the samples of the base. Negative values count
-/// as 0 here, so the stored result would not be the difference that the user expects.
+/// Refuses a comparison that was saved by `pprof -diff_base`. Such a file holds both profiles, with the values of the baseline negated.
+/// Flamelake counts negative values as 0, so the stored result would not be the difference that the user expects.
 fn check_not_compared(profile: &RawProfile, message: &[u8]) -> Result<(), DecodeError> {
     let is_mark = |span: Span| message.get(span.start as usize..(span.start + span.len) as usize) == Some(BASE_LABEL);
     let has_base = profile.labels.iter().any(|label| is_mark(profile.strings[label.key as usize]));
@@ -96,7 +97,8 @@ fn malformed<T>(what: impl Into<String>) -> Result<T, DecodeError> {
     Err(DecodeError::Malformed(what.into()))
 }
 
-/// Checks that the profile's time is within the ingestion window. A profile without a time gets the current one.
+/// Checks that the profile's time is neither older nor further in the future than the limits allow. A profile without a time gets the
+/// current one.
 fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     if profile.time_nanos <= 0 {
         profile.time_nanos = limits.now_ns;

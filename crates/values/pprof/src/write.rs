@@ -11,8 +11,8 @@ use crate::merge::{PprofBuilder, PprofMeta};
 use crate::reader::{Fault, Reader};
 
 impl PprofBuilder {
-    /// Returns the uncompressed message, which is empty if there are no samples. Without `meta`, it is a partial result for
-    /// [`merge_encoded`](Self::merge_encoded).
+    /// Returns the uncompressed pprof message, which is empty if there are no samples. If `meta` is `None`, the message is a partial
+    /// result, meant as input for [`merge_encoded`](Self::merge_encoded).
     pub fn encode(&self, meta: Option<&PprofMeta>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
     }
@@ -48,14 +48,14 @@ pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnc
 #[derive(Default)]
 struct TopLevelFields {
     coverage: Coverage,
-    /// Where the fields of `coverage` are in the message. They must be adjacent, because one splice replaces them.
+    /// The byte range of the time, duration and period fields in the message. They must be adjacent, because a single splice replaces them.
     coverage_bytes: Range<usize>,
     /// The length of the string table.
     strings: u64,
 }
 
-/// Reads the top-level fields of a message from a [`Writer`], skipping the stacks. `None` if
-/// [`finish_encoded`] cannot handle the message.
+/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`finish_encoded`] cannot handle the
+/// message.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, Fault> {
     let mut reader = Reader::new(encoded);
     let mut top_level = TopLevelFields::default();

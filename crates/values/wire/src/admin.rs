@@ -15,10 +15,10 @@ pub struct AdminParameters {
     pub month: String,
     /// How usage is grouped: `day`, `service`, or both separated by a comma.
     pub by: String,
-    /// How long from now a tenant's removal can be undone. Default: `7d`. If it is omitted or unchanged, a pending
-    /// removal keeps its deadline.
+    /// How long from now the removal of a tenant can still be undone. Default: `7d`. If a removal is already pending, omitting this
+    /// parameter or repeating its value keeps the deadline.
     pub grace: Option<String>,
-    /// Lists only the changes with a version below this number.
+    /// Lists only the changes to tenants and tokens whose `version` is below this number.
     pub before: Option<u64>,
 }
 
@@ -27,14 +27,14 @@ pub struct AdminParameters {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutParameters {
-    /// If true, a tenant keeps the settings that the body omits, and a token keeps its expiry time.
+    /// If true, an update keeps a tenant's current value for each setting that the body omits. For a token, it keeps the expiry time.
     pub keep: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RevokeParameters {
-    /// All tenants of the token, separated by commas. Use it to choose among tokens with the same name.
+    /// The complete list of tenants that the token may access, separated by commas. Use it to choose among tokens with the same name.
     pub tenants: Option<String>,
 }
 
@@ -47,7 +47,7 @@ pub struct TenantList {
 #[serde(default)]
 pub struct TenantRow {
     pub tenant: String,
-    /// How many removed tenants have had this name before.
+    /// How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
     pub life: u64,
     pub title: String,
     pub state: TenantState,
@@ -60,7 +60,7 @@ pub struct TenantRow {
     pub queries_today: u64,
     /// The reason why a push was refused in the last few minutes, or empty.
     pub refused_now: String,
-    /// The status of the tenant's removal. Once the tenant is removed, it serves as the receipt.
+    /// The status of the tenant's removal. After the removal has finished, it remains as the record of what was deleted.
     pub removal: Option<Removal>,
 }
 
@@ -69,11 +69,11 @@ pub struct Tenant {
     #[serde(flatten)]
     pub row: TenantRow,
     pub limits: Vec<Limit>,
-    /// How long a removal can still be undone, by the server's clock.
+    /// The milliseconds that remain until the tenant's removal can no longer be undone, by the server's clock.
     pub grace_left_ms: Option<i64>,
 }
 
-/// The value of each limit, by the name that it has under `overrides`.
+/// The value of each limit, keyed by the limit's name in the configuration section `overrides`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct LimitValues(pub BTreeMap<String, String>);
 
@@ -103,17 +103,18 @@ pub struct Removal {
     pub requested_by: String,
     pub requested_at_ms: i64,
     pub erase_at_ms: i64,
-    /// The grace period that was last requested. Requesting it again changes nothing.
+    /// The grace period that was last requested: the time in milliseconds during which the removal can be undone. Requesting the same
+    /// period again does not move the deadline.
     pub grace_ms: Option<i64>,
-    /// Whether undoing the removal leaves the tenant suspended.
+    /// Whether the tenant was suspended before its removal was requested. If so, undoing the removal leaves it suspended.
     #[serde(default)]
     pub was_suspended: bool,
-    /// The number of objects to delete. It is set once the write-ahead logs are purged and the usage is final, before
-    /// any object is deleted.
+    /// The number of the tenant's objects to delete from the bucket. It is set before the first one is deleted, once the write-ahead logs
+    /// are purged and the tenant's usage is final.
     pub objects: Option<usize>,
     pub bytes: u64,
     pub done_at_ms: Option<i64>,
-    /// A note on what the object store itself still retains.
+    /// A note on the copies of the tenant's data that the object store itself still retains after the deletion.
     pub kept: Option<String>,
 }
 
@@ -121,7 +122,7 @@ pub struct Removal {
 #[serde(default, deny_unknown_fields)]
 pub struct TenantPatch {
     pub title: Option<String>,
-    /// The limits to change, by the names that they have under `overrides`. `null` removes a limit.
+    /// The limits to change, keyed by their names in the configuration section `overrides`. `null` removes a limit.
     pub limits: BTreeMap<String, Value>,
 }
 
@@ -150,7 +151,7 @@ pub struct Token {
     pub times: Option<TokenTimes>,
 }
 
-// Tokens that are defined in a file have none of these times.
+// When a token was created, expires and was revoked. Tokens that are defined in a file have none of these times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TokenTimes {
     pub created_at_ms: i64,
@@ -207,7 +208,7 @@ pub struct UsageReport {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct UsageRow {
     pub tenant: String,
-    /// How many removed tenants had this name before.
+    /// How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
     pub life: u64,
     /// Whether the row belongs to a removed tenant whose name is now used by a new tenant.
     pub is_earlier_life: bool,
@@ -217,11 +218,12 @@ pub struct UsageRow {
     pub service: Option<String>,
     #[serde(flatten)]
     pub work: Work,
-    /// Whether `profiles` includes pushes that have not been counted in blocks, or whose block is damaged.
+    /// Whether `profiles` is an estimate. That is so if it includes pushes that have not yet been counted in stored blocks, or whose block
+    /// is damaged.
     pub is_estimate: bool,
     /// The size of the stored data when it was last measured.
     pub stored_bytes: u64,
-    /// The sum of the stored bytes of all days.
+    /// The stored bytes of each day, added up over the days. For example, 10 GB that are stored for 3 days count as 30 GB-days.
     pub stored_byte_days: u64,
 }
 
@@ -235,7 +237,7 @@ pub struct Work {
     pub bytes: u64,
     /// Profiles that were not stored, by reason.
     pub refused: BTreeMap<String, u64>,
-    /// When and why a push last failed.
+    /// The time and the reason of the most recent push that was refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<(i64, String)>,
     /// The number of queries from clients.
@@ -247,7 +249,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Adds the counters of `other`, and keeps the newer of the two last refusals.
+    /// Adds the counters of `other`. For `last_refusal`, it keeps whichever is newer.
     pub fn add(&mut self, other: &Self) {
         self.profiles += other.profiles;
         self.bytes += other.bytes;
@@ -286,7 +288,8 @@ pub struct ChangeList {
     pub changes: Vec<AdminChange>,
 }
 
-/// A change of tenants or tokens. If its record is damaged, only `version` is set, and `action` describes the damage.
+/// An entry in the history of changes to tenants and tokens. If the stored entry is damaged, only `version` is set, and `action` describes
+/// the damage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct AdminChange {
     pub version: u64,

@@ -1,4 +1,4 @@
-//! The members of a cluster, and what they are doing.
+//! The API types that report the servers (members) of a cluster and their current activity.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub struct MemberReport {
     pub zone: String,
     pub state: String,
     pub healthy: bool,
-    /// Whether an operator has marked the member for recovery.
+    /// Whether an operator has requested that the cluster recovers this member's data and then removes the member.
     pub forget: bool,
     pub read_only_since_ms: Option<i64>,
     pub log_url: Option<String>,
@@ -32,10 +32,10 @@ pub struct MemberReport {
     /// When the member last started, in Unix milliseconds.
     #[serde(default)]
     pub started_at_ms: u64,
-    /// How long the responding process has seen the member as down.
+    /// For how many seconds the server that answers this request has considered the member to be down.
     pub unhealthy_seconds: Option<u64>,
     pub tokens: usize,
-    /// For each role, the fraction of the ring that the member owns, from 0 to 1.
+    /// For each role, the fraction of the hash ring that the member owns, from 0 to 1.
     pub shares: BTreeMap<String, f64>,
     /// The health that the member reports. Only the admin API includes it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,8 @@ pub struct MemberReport {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ForgetForm {
     pub id: String,
-    /// Required to remove a member whose log is on its own disk, where no peer can recover it.
+    /// Confirms that data may be lost. It is required to remove a member whose write-ahead log is on its own disk, because no other server
+    /// can recover that log.
     #[serde(default)]
     pub accept_loss: bool,
 }
@@ -88,7 +89,7 @@ pub struct ExcludedBlock {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MergeStatus {
     pub tenant: String,
-    /// The level of the resulting block.
+    /// The compaction level of the block that the merge produces.
     pub level: u32,
     /// The ids of the source blocks.
     pub blocks: Vec<String>,

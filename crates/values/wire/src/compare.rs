@@ -7,45 +7,46 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CompareRequest {
-    /// A profile type ID, or the name of a kind such as `memory`.
+    /// A profile type ID, or the short name of a kind of profile, such as `memory`.
     pub profile_type: String,
     pub baseline: SideRequest,
     pub candidate: SideRequest,
     #[serde(default)]
     pub by: FunctionValue,
-    /// One minus the probability of reporting any false change.
+    /// The confidence level of the statistical test. With 0.95, the probability of reporting any change that is only noise is 5 %.
     pub confidence: Option<f64>,
     /// The smallest change to report, as a fraction of the baseline's total.
     pub min_change: Option<f64>,
     /// Maximum number of rows in each list: at most 1,000, or 100,000 with `all_functions`.
     pub limit: Option<usize>,
-    /// Whether both sides did the same work.
+    /// Whether the baseline and the candidate handled the same load, as in a benchmark. If true, costs are compared without adjusting for
+    /// traffic.
     #[serde(default)]
     pub same_load: bool,
-    /// Whether the answer also lists all functions, without a test.
+    /// Whether the response also lists all functions, including those without a statistically significant change.
     #[serde(default)]
     pub all_functions: bool,
-    /// The stack filter to apply to both sides.
+    /// The stack filter to apply to both the baseline and the candidate.
     // Omitted if empty, because older servers without stack filters reject the field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
 }
 
-/// The profiles of one side of a comparison.
+/// Selects the profiles of either the baseline or the candidate of a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SideRequest {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     pub query: String,
-    /// Replaces the request's type for this side. It must have the same unit.
+    /// A profile type that overrides the request's `profile_type` for only this baseline or candidate. It must have the same unit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
     pub from: Moment,
     /// The end of the range. Default: now.
     pub until: Option<Moment>,
-    /// Later ranges of the same side, without overlap, at most 400 in all. The limit on a query's length applies to each range, so a
-    /// longer period can be compared in pieces.
+    /// Further, later time ranges for this baseline or candidate. Ranges must not overlap, and at most 400 are allowed in all. The limit on
+    /// a query's length applies to each range separately, so you can compare a longer period in pieces.
     #[serde(default)]
     pub more: Vec<TimeRange>,
 }

@@ -1,10 +1,11 @@
-//! Deletes and their receipts. A receipt is also stored in this form.
+//! The API types for requests to delete profiles, and for their receipts, which record what was removed. A receipt is also stored in this
+//! form.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
-/// The body of a delete request. Unknown fields are rejected, because a misspelt field must not widen a delete.
+/// The body of a delete request. Unknown fields are rejected, because ignoring a misspelt field could delete more than intended.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteBody {
@@ -18,11 +19,11 @@ pub struct DeleteBody {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteList {
-    /// The newest 1,000 deletes.
+    /// The newest 1,000 delete requests.
     pub deletes: Vec<DeleteStatus>,
 }
 
-/// The status of a delete.
+/// The status of a request to delete profiles.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteStatus {
     #[schemars(with = "String")]
@@ -39,19 +40,20 @@ pub struct DeleteStatus {
     pub end: Option<i64>,
     /// When the delete was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// When the delete's cut-off point (its fence) was set. Rows pushed after that are not affected.
+    /// When the cut-off point of the delete request was set, in Unix milliseconds. Profiles that are pushed after that point are not
+    /// deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fenced_at_ms: Option<i64>,
-    /// The time from which queries no longer return matching rows.
+    /// The time from which queries no longer return the deleted profiles, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rewritten_at_ms: Option<i64>,
-    /// An estimate of when the delete will be done. It is absent once the receipt is written.
+    /// An estimate of when the delete request will be done, in Unix milliseconds. It is absent once the request is done and has a receipt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_done_at_ms: Option<i64>,
     /// Data that may match the delete, but could not be removed. It is known once the state is `purging`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining: Option<Remaining>,
-    /// When an operator restored the rows from a backup. After that, the receipt is no longer valid.
+    /// When an operator restored the deleted profiles from a backup. After that, the receipt no longer proves that they are deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undone_at_ms: Option<i64>,
     /// The receipt, once the delete is done.
@@ -63,17 +65,17 @@ pub struct DeleteStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum DeleteState {
-    /// Waiting for the ingesters to flush.
+    /// The request is accepted, and waits for the ingesters to write the profiles in their memory to blocks.
     Accepted,
-    /// Blocks are being rewritten.
+    /// The blocks that contain matching profiles are being rewritten without them.
     Rewriting,
-    /// Queries no longer return matching rows, but some old files or logs still exist.
+    /// Queries no longer return the deleted profiles, but old files or write-ahead logs that contain them still exist.
     Purging,
-    /// No stored copy of the rows is left, apart from what the receipt names.
+    /// No stored copy of the deleted profiles is left, apart from the exceptions that the receipt lists.
     Done,
 }
 
-/// The proof of what a delete has removed, and of what it could not.
+/// The record of what a finished delete request has removed, and of what it could not remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Receipt {
     #[serde(default)]
@@ -82,9 +84,9 @@ pub struct Receipt {
     pub id: Ulid,
     /// When the delete was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// The time from which queries no longer returned matching rows, in Unix milliseconds.
+    /// The time from which queries no longer returned the deleted profiles, in Unix milliseconds.
     pub rewritten_at_ms: i64,
-    /// When no stored copy of the rows was left, in Unix milliseconds.
+    /// When the last stored copy of the deleted profiles was removed, in Unix milliseconds.
     pub done_at_ms: i64,
     /// The number of blocks that contained matching rows.
     pub blocks: u64,
@@ -106,16 +108,17 @@ pub struct Receipt {
 pub struct Remaining {
     /// Sentences that say what was kept and why.
     pub reason: String,
-    /// The hourly sums that were kept, if any.
+    /// Set if hourly sums were kept, each of which combines an hour of profiles from many processes. It describes a second delete request
+    /// that removes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_hours: Option<WholeHours>,
 }
 
-/// The selector and the range for a second delete that removes the remaining hourly sums. It also removes the profiles
-/// in those sums that the first delete did not match.
+/// The selector and the time range for a second delete request, which removes the hourly sums that the first one kept. An hourly sum
+/// combines many profiles, so this also removes data that the first request did not match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WholeHours {
-    /// A label selector that matches only hourly sums.
+    /// A label selector that matches only hourly sums (data that combines an hour of profiles), and no individual profiles.
     pub selector: String,
     /// The inclusive start in Unix milliseconds.
     pub start: i64,

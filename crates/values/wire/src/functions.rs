@@ -11,7 +11,7 @@ pub struct FunctionList {
     pub functions: Vec<IndexedFunction>,
     /// True if more functions match than the limit allows.
     pub more: bool,
-    /// The timestamps of the shares. Empty unless shares were requested.
+    /// The timestamps for the functions' shares of their service's total over time. Empty unless the request sets `shares`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timestamps: Vec<i64>,
 }
@@ -32,7 +32,7 @@ pub struct IndexedService {
     /// outside the range.
     pub first_ms: i64,
     pub last_ms: i64,
-    /// The function's share of the service's total at each timestamp, or `null` where the service has no total.
+    /// The function's self value as a share of the service's total at each timestamp, or `null` where the service has no total.
     #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
     pub own: Option<Vec<Option<f64>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,7 +47,7 @@ pub struct FunctionTimeline {
     /// The sum over all functions and groups at each timestamp, including those that are not listed. Divide a
     /// function's value by it to get its share.
     pub totals: Vec<i64>,
-    /// The totals of each group. Empty unless the request groups by a label.
+    /// The totals for each combination of group-by label values. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupTotals>,
     pub functions: Vec<FunctionValues>,
@@ -65,15 +65,15 @@ pub struct GroupTotals {
 pub struct FunctionValues {
     pub function: String,
     pub group: BTreeMap<String, String>,
-    /// The samples whose innermost frame is the function. Inlined frames count.
+    /// The function's self value at each timestamp: the sum of the samples whose innermost frame is the function. Inlined frames count.
     #[serde(rename = "self")]
     pub own: Vec<i64>,
-    /// The samples whose stack contains the function. A recursive stack counts once.
+    /// The function's total at each timestamp: the sum of the samples whose stack contains the function. A recursive stack counts once.
     pub total: Vec<i64>,
 }
 
 impl FunctionList {
-    /// Adds the result for another profile type, or another part of the range.
+    /// Merges the search result for another profile type, or for another part of the time range, into this one.
     pub fn merge(&mut self, other: Self) {
         self.more |= other.more;
         for function in other.functions {

@@ -1,8 +1,8 @@
-//! The requests and responses of Flamelake's own HTTP API, which servers and clients share. The types of readings,
-//! comparisons and findings are in the crate `flamelake_analysis`.
+//! The requests and responses of Flamelake's own HTTP API, which servers and clients share. The types for reports on profiles, for
+//! comparisons and for findings are in the crate `flamelake_analysis`.
 //!
-//! The OpenAPI document, the manual's API page and the web UI's types are generated from both crates, including their
-//! doc comments (`make docs`). A client may talk to an older server, so a new field of a response needs a default.
+//! The OpenAPI document, the manual's API page and the web UI's types are generated from both crates, including their doc comments (`make
+//! docs`). A client may talk to an older server, so a new field of a response needs a default.
 #![expect(missing_docs, reason = "a comment that repeats the name of a field would only lengthen the manual")]
 
 pub mod parameters;

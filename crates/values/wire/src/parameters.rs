@@ -53,8 +53,8 @@ impl Part {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ReadingsParameters {
-    /// The profiles to read, as `type{selector}`. The type is an id, the name of a kind, or a part of an id. Without a
-    /// type: the only kind, or else `cpu` or `wall`.
+    /// The profiles to read, as `type{selector}`. The type is a profile type ID, a part of one, or a short name such as `memory`. If you
+    /// omit the type, the only available kind of profile is used, or else `cpu` or `wall`.
     pub query: String,
     /// The start of the range. Default: an hour before `until`.
     pub from: String,
@@ -64,23 +64,24 @@ pub struct ReadingsParameters {
     /// The optional parts to include in the report. Repeat the parameter, or separate the parts with commas.
     #[schemars(with = "Vec<Part>")]
     pub include: Vec<String>,
-    /// The length of a step, in seconds or as a duration such as `15s`. At most 11,000 steps, and 2,000,000 values in
-    /// the series of groups or functions.
+    /// The time between two points, in seconds or as a duration such as `15s`. A series may have at most 11,000 points. The series of all
+    /// groups or functions may have at most 2,000,000 values together.
     pub step: String,
     /// Maximum number of rows in each table: 100 by default, at most 100,000.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// The order of functions: `self` or `total`.
+    /// Whether functions are sorted by their self value (`self`) or their total (`total`).
     pub by: String,
-    /// The exact names of the functions to list. `callers` and `lines` require a function. Without a function,
-    /// `callees` is the whole tree.
+    /// The exact names of the functions to list. The report parts `callers` and `lines` require a function. Without a function, the part
+    /// `callees` is the whole call tree.
     pub function: Vec<String>,
     /// A regular expression that must match the whole name of a function. Use it instead of `function`.
     pub regex: String,
-    /// Maximum number of levels in `callers` and `callees`.
+    /// Maximum number of levels in the trees of the report parts `callers` and `callees`.
     #[schemars(with = "u32")]
     pub depth: String,
-    /// Maximum number of nodes in `callers`, `callees` and `tree`. Like `depth`, it never changes a listed number.
+    /// Maximum number of nodes in the report parts `callers`, `callees` and `tree`. Like `depth`, it only omits nodes, and never changes
+    /// the values of those that are listed.
     #[schemars(with = "u32")]
     pub max_nodes: String,
     #[serde(flatten)]
@@ -92,7 +93,7 @@ pub struct ReadingsParameters {
 #[serde(default, rename_all = "camelCase")]
 pub struct SampleParameters {
     pub profile_id: Vec<String>,
-    /// Keeps only the samples of these spans. With spans or traces, values are sums instead of rates.
+    /// Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates.
     pub span_id: Vec<String>,
     pub trace_id: Vec<String>,
     /// Keeps only the stacks that begin with these functions, starting at the root.
@@ -117,10 +118,11 @@ pub struct FunctionSearchParameters {
     /// Maximum number of functions: 100 by default, at most 10,000.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// Also returns the shares over time. It requires a type in `query`, and a limit of at most 200.
+    /// Also returns each function's share of its service's total over time. It requires a profile type in `query`, and a `limit` of at most
+    /// 200.
     #[schemars(with = "bool")]
     pub shares: String,
-    /// The length of a step in the series of shares.
+    /// The time between two points of the series that `shares` requests.
     pub step: String,
 }
 
@@ -132,14 +134,15 @@ pub struct FindingParameters {
     /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     pub service: String,
-    /// The version of a release. Together with `service`, it selects exactly one release, which includes `markdown`.
+    /// The version of a deployed release. Together with `service`, it selects exactly one release, and the response then includes the field
+    /// `markdown`.
     pub version: String,
     /// Maximum number of entries. Default: 100.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// The start of the range to refresh. Default: a day before `until`.
+    /// The start of the time range for which findings are refreshed. Default: a day before `until`.
     pub from: String,
-    /// The end of the range to refresh. Default: now.
+    /// The end of the time range for which findings are refreshed. Default: now.
     pub until: String,
     /// The id of the finding to dismiss or restore.
     pub id: String,

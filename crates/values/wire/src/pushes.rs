@@ -10,14 +10,14 @@ pub struct IngestResponse {
     pub stored: usize,
     /// Messages about skipped profiles and skipped parts of profiles.
     pub skipped: Vec<String>,
-    /// Messages about stored profiles whose values or times are easily misread.
+    /// Warnings about profiles that were stored, but whose values or times may not mean what the sender expects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RefusalList<R = String> {
-    /// The last 100 refusals, newest first.
+    /// The last 100 cases in which profiles were refused, dropped or changed, newest first.
     pub discarded: Vec<Refusal<R>>,
     /// The refusals of the last hour, summarised by service and reason, newest first.
     #[serde(default)]
@@ -92,9 +92,9 @@ pub struct Cost {
 pub struct Cardinality {
     pub services: ActiveCount,
     pub series: ActiveCount,
-    /// The number of additional series that differ only in labels for threads and similar details, such as `thread.id`.
+    /// The number of additional series that differ from another series only in per-thread or similar labels, such as `thread.id`.
     pub thread_series: usize,
-    /// Series that have only empty profiles.
+    /// The number of series whose profiles have no samples, such as those of idle processes.
     pub empty_series: usize,
     /// Up to 256 label names, those with the most values first.
     pub labels: Vec<LabelCount>,
@@ -106,7 +106,7 @@ pub struct Cardinality {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ActiveCount {
     pub active: usize,
-    /// The configured limit. 0 means no limit, and counting then stops at 2,000,000.
+    /// The configured limit for this count. 0 means no limit, in which case the server stops counting at 2,000,000.
     pub limit: usize,
 }
 

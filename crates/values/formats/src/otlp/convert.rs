@@ -1,4 +1,5 @@
-//! Converts validated OTLP profiles to tables, one per profile and service name.
+//! Converts validated OTLP profiles to Flamelake's in-memory profile tables. Each combination of an OTLP profile and a service name becomes
+//! a separate profile.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +13,12 @@ use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sampl
 use crate::{Content, DecodedBody, PushSeries, RawProfile};
 
 const SERVICE: &str = "service.name";
-/// The allocation size that Go's heap profiles attach to each sample, and that collectors pass on. As in pprof, it does not become a label.
+/// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
+/// pprof, it does not become a label.
 const ALLOCATION: &str = "bytes";
 const EXECUTABLE: &str = "process.executable.name";
-/// The attributes that can hold a mapping's build id, in order of preference. Symbols are looked up by the GNU id. The others at least
-/// distinguish binaries.
+/// The attributes that can hold a mapping's build id, in order of preference. The GNU build id is preferred, because debug symbols are
+/// looked up by it. The other ids serve only to distinguish binaries.
 const BUILD_IDS: [&str; 4] = [
     "process.executable.build_id.gnu",
     "process.executable.build_id.go",
@@ -27,12 +29,15 @@ const BUILD_IDS: [&str; 4] = [
 const UNKNOWN: &str = "[unknown]";
 /// Maximum number of attributes of a resource and its scope together. All of them become labels.
 const ATTRIBUTES_MAX: usize = 1024;
-/// Maximum total size of the converted profiles. They share the tables of the request, but each gets its own copy of the entries it uses.
+/// Maximum total size of the profiles that are converted from one request. The result can be far larger than the request: in OTLP all
+/// profiles share one dictionary, whereas each converted profile copies the entries that it uses.
 const BYTES_MAX: usize = 256 << 20;
 
 /// Converts the profiles of all resources and scopes, in request order.
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String> {
-    let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
+    let Some(tables) = &export.dictionary else {
+        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned());
+    };
     let known = Attributes::new(tables)?;
     let mut decoded = DecodedBody::default();
     let mut bytes = 0_usize;
@@ -50,7 +55,7 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String
         for scope in &resource.scope_profiles {
             let of_scope = scope.scope.as_ref().map_or(&[][..], |scope| &scope.attributes);
             if attributes.len() + of_scope.len() > ATTRIBUTES_MAX {
-                return Err(format!("a resource and its scope have more than {ATTRIBUTES_MAX} attributes"));
+                return Err(format!("an OTLP resource and its scope together exceed the limit of {ATTRIBUTES_MAX} attributes: send fewer attributes"));
             }
             let of_resource = attributes::labels(tables, attributes);
             let default = service_name(&of_resource);
@@ -118,7 +123,8 @@ fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) ->
     labels
 }
 
-/// Builds one profile from the dictionary entries that it uses. The vectors map request indexes to profile ids, where 0 = not copied yet.
+/// Builds one profile by copying the entries that it uses from the request's dictionary. Each vector maps an index in the dictionary to the
+/// id of its copy in the new profile. 0 means that the entry has not been copied.
 struct ProfileConverter<'a> {
     tables: &'a Dictionary,
     attributes: &'a Attributes<'a>,
@@ -205,7 +211,8 @@ impl<'a> ProfileConverter<'a> {
         Ok(labels)
     }
 
-    /// Copies a location into the profile, unless it does not exist or is already there.
+    /// Copies a location from the request's dictionary into the new profile. Does nothing if the location does not exist or has already
+    /// been copied.
     fn location(&mut self, index: i32) -> Result<(), DecodeError> {
         let tables = self.tables;
         let Some(location) = at(&tables.location_table, index).filter(|_| self.locations[index as usize] == 0) else {
@@ -229,7 +236,7 @@ impl<'a> ProfileConverter<'a> {
         Ok(())
     }
 
-    /// The string index of the function's name, or of its system name as a fallback. 0 = it has neither.
+    /// Returns the string index of the function's name, or of its system name if the name is missing. Returns 0 if both are missing.
     fn name(&self, function: i32) -> i32 {
         let Some(function) = at(&self.tables.function_table, function) else { return 0 };
         let has_text = |index: &i32| at(&self.tables.string_table, *index).is_some_and(|text| !text.is_empty());
@@ -260,8 +267,8 @@ impl<'a> ProfileConverter<'a> {
         Ok(self.unknown)
     }
 
-    /// The id of the location's mapping, or 0 if it has none. A flag of the mapping, such as having functions, is set only if it holds for
-    /// all its locations.
+    /// Returns the id of the location's mapping in the new profile, or 0 if the location has no mapping. A mapping flag such as
+    /// `has_functions` stays set only if it is true for every location in that mapping.
     fn mapping(&mut self, location: &Location, lines: &[&Line]) -> Result<u64, DecodeError> {
         let tables = self.tables;
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(0) };
@@ -299,7 +306,8 @@ fn stack(tables: &Dictionary, index: i32) -> &[i32] {
 
 /// The earliest timestamp of the samples, for a profile that does not declare a start time.
 fn first_timestamp(samples: &[&Sample]) -> Option<i64> {
-    /// The start of the year 2000. An earlier timestamp comes from a clock that counts from the sender's start, not from the Unix epoch.
+    /// The start of the year 2000, in Unix nanoseconds. An earlier timestamp is assumed to count from the moment that the sender started,
+    /// not from the Unix epoch.
     const CLOCK_MIN: i64 = 946_684_800_000_000_000;
     let timestamps = samples.iter().flat_map(|sample| &sample.timestamps_unix_nano);
     timestamps.filter_map(|timestamp| i64::try_from(*timestamp).ok()).min().filter(|timestamp| *timestamp >= CLOCK_MIN)

@@ -1,10 +1,11 @@
-//! Checks and resolves indexes into the tables of a dictionary. Index 0 means "not set".
+//! Checks and resolves indexes into an OTLP request's dictionary: its shared tables of strings, functions, locations and so on. Index 0
+//! means "not set".
 
 /// Checks that an index is in range. 0 is valid even for an empty table.
 pub(super) fn check_index(what: &str, index: i32, length: usize) -> Result<(), String> {
     match usize::try_from(index) {
         Ok(index) if index == 0 || index < length => Ok(()),
-        _ => Err(format!("{what} {index} is out of range: the table has {length} entries")),
+        _ => Err(format!("{what} {index} is out of range: the table that it refers to in the OTLP request has {length} entries")),
     }
 }
 

@@ -1,5 +1,7 @@
-//! Reads JSON requests of all layouts. JSON uses field names instead of numbers, and names have kept their meaning since 1.8. A request is
-//! treated as 1.7 if it has fields that exist only there. The old singular names `sample`, `line` and `value` are accepted in every layout.
+//! Reads OTLP export requests in JSON, for all supported OTLP versions.
+//!
+//! JSON identifies fields by name, and the names have kept their meaning since OTLP 1.8. A request is treated as 1.7 if it has fields that
+//! exist only in that version. The old singular names `sample`, `line` and `value` are accepted in every version.
 
 use prost::Message as _;
 use serde::{Deserialize, Deserializer};
@@ -108,7 +110,8 @@ struct Location {
     attribute_indices: Vec<i32>,
 }
 
-/// An entry of the attribute table. 1.7 has the key inline, and later layouts have a string index.
+/// An entry of the attribute table. OTLP 1.7 stores the key as a string in the entry, and later versions store an index into the string
+/// table.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Attribute {

@@ -14,14 +14,15 @@ pub(super) struct ProfileKind {
     pub(super) name: String,
     pub(super) sample: (String, String),
     pub(super) period: (String, String, i64),
-    /// The factor that converts values to nanoseconds: the sampling period for counts, or the length of a larger time unit. Otherwise 1.
+    /// The factor by which sample values are multiplied to get nanoseconds. For counts of time samples it is the sampling period, and for
+    /// milliseconds it is 1,000,000. It is 1 if the values need no conversion.
     factor: i64,
 }
 
-/// The start times of a scope's profiles that measure CPU time.
+/// The start times of those profiles in an OTLP scope that measure CPU time.
 ///
-/// A Go CPU profile has both sample counts and CPU time, and collectors split it into two profiles. The counts must not be converted to
-/// time too, or the time would count twice.
+/// A Go CPU profile has both sample counts and CPU time, and collectors split it into two profiles with the same start time. Sample counts
+/// are normally converted to CPU time. For such a pair they must not be, or the time would count twice.
 pub(super) struct CpuProfileTimes(HashSet<u64>);
 
 impl CpuProfileTimes {
@@ -45,7 +46,7 @@ impl ProfileKind {
         profile: &Profile,
         cpu_times: &CpuProfileTimes,
     ) -> Result<Self, String> {
-        let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).ok_or("sample type is missing")?;
+        let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).ok_or("sample type is missing: each OTLP profile must set `sample_type`")?;
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
         if sample.0 == "samples" && sample.1 == "count" && cpu_times.0.contains(&profile.time_unix_nano) {
@@ -78,7 +79,7 @@ impl ProfileKind {
             ("off_cpu", Some(unit), _) => {
                 Self { period: Default::default(), ..Self::time("off_cpu", "off_cpu", 0, unit) }
             }
-            // Name the profile after its period type. Not every event has a period, so fall back to the sample type.
+            // Name the profile after its period type. Some kinds of event have no sampling period, so use the sample type for those.
             _ => {
                 let name = if period.0.is_empty() { &sample.0 } else { &period.0 };
                 Self { name: name.clone(), sample, period, factor: 1 }
@@ -86,7 +87,8 @@ impl ProfileKind {
         }
     }
 
-    /// A profile that measures time. `period` is the number of nanoseconds between samples, or 0 if that is not known.
+    /// Describes a profile that measures time. `period` is the number of nanoseconds between samples, or 0 if that is not known. `factor`
+    /// converts a sample value to nanoseconds.
     fn time(name: &str, sample: &str, period: i64, factor: i64) -> Self {
         Self {
             name: name.to_owned(),
@@ -96,7 +98,8 @@ impl ProfileKind {
         }
     }
 
-    /// Sums and scales the values of a sample, which has one value per event. If it has no values, each timestamp counts as 1.
+    /// Returns the value to store for a sample. An OTLP sample has one value per event, so the values are added up and then converted to
+    /// the stored unit. If the sample has no values, each of its timestamps counts as 1.
     pub(super) fn value(&self, sample: &Sample) -> i64 {
         let value = match sample.values.as_slice() {
             [] => i64::try_from(sample.timestamps_unix_nano.len()).unwrap_or(i64::MAX),

@@ -1,12 +1,13 @@
-//! Detects the layout of a request from its protobuf wire types.
+//! Detects which *layout* an OTLP request uses, that is, which version's numbering of protobuf fields.
 //!
 //! The specification has reused field numbers. For example, field 2 of `Sample` is a length in 1.7, values in 1.8 and 1.9, and attributes
-//! in 1.10. A request may therefore decode without error under the wrong layout. In most cases, however, the field has a different *wire
-//! type*.
+//! in 1.10. A request may therefore decode without error under the wrong layout. In most cases, however, the field has a different protobuf
+//! *wire type*, which reveals the version.
 //!
 //! A list of numbers may be packed, or written number by number as async-profiler does. A short unpacked list looks like a single number.
-//! So 1.7 is detected by the fields of `Profile`, whose wire types differ in either case. The other layouts are distinguished only by rules
-//! that hold for both encodings. If that is inconclusive ([`Evidence::None`]), the caller decides by what the indexes refer to.
+//! So 1.7 is detected by the fields of `Profile`, whose wire types differ from later versions whether or not lists are packed. The later
+//! layouts are distinguished only by rules that hold for both packed and unpacked lists. If that is inconclusive ([`Evidence::None`]), the
+//! caller decides by checking which table entries the indexes would refer to in each layout.
 
 use bytes::{Buf as _, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -16,32 +17,32 @@ use super::wire::RawExport;
 /// The field numbering of `profiles/v1development` in a release of opentelemetry-proto.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// The layout of 1.7, which has no stack table and allows several sample types per profile.
+    /// The field numbering of OTLP 1.7, which has no stack table and allows several sample types per profile.
     V1_7,
-    /// The layout of 1.8 and 1.9. The fields of a sample are `values = 2, attribute_indices = 3,
-    /// link_index = 4`.
+    /// The field numbering of OTLP 1.8 and 1.9. The fields of a sample are `values = 2, attribute_indices = 3, link_index = 4`.
     V1_9,
-    /// The layout of 1.10 and later. The fields of a sample are `attribute_indices = 2, link_index
-    /// = 3, values = 4`.
+    /// The field numbering of OTLP 1.10 and later. The fields of a sample are `attribute_indices = 2, link_index = 3, values = 4`.
     V1_10,
 }
 
-/// The result of detecting a request's layout from its wire types.
+/// What the protobuf wire types in a request reveal about its layout (the OTLP version of its field numbers).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// The wire types are inconclusive. 1.7 is ruled out if the request has any sample.
+    /// The wire types do not reveal the OTLP version. If the request has any sample, it is at least certain that the version is not 1.7.
     None,
     Certain(Layout),
 }
 
-/// Detects the layout from the first profile whose wire types are conclusive.
+/// Detects a request's layout (the OTLP version of its field numbers). It uses the first profile whose protobuf wire types fit only one
+/// version.
 pub(super) fn evidence(raw: &RawExport) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
     let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
     layout.map_or(Evidence::None, Evidence::Certain)
 }
 
-/// Detects the layout of one profile. Its own fields take precedence over those of its samples.
+/// Detects the layout (the OTLP version of the field numbers) of one encoded profile. The fields of the `Profile` message take precedence
+/// over the fields of its samples.
 fn profile_layout(mut bytes: Bytes) -> Option<Layout> {
     let mut by_samples = None;
     while bytes.has_remaining() {
@@ -110,11 +111,13 @@ impl SampleFields {
 
     fn layout(&self) -> Option<Layout> {
         let [two, three, four, five, six] = self.0;
-        // Only 1.7 has field 6, the timestamps. It identifies a 1.7 profile that has no location indexes.
+        // Only the samples of OTLP 1.7 have a field 6, the timestamps. This check catches a 1.7 profile that was not recognised earlier
+        // because it has no location indexes.
         if six != FieldEncoding::Absent {
             return Some(Layout::V1_7);
         }
-        // The link index is never a list. It is field 4 in 1.9 and field 3 in 1.10.
+        // The link index is field 4 in OTLP 1.9 and field 3 in 1.10, and it is never a list. A list in either field therefore rules out one
+        // version.
         if three.is_list() {
             return Some(Layout::V1_9);
         }
@@ -133,7 +136,8 @@ impl SampleFields {
             }
             _ => {}
         }
-        // An encoder that packs one list packs all of them, so a single number must be the link index.
+        // An encoder that packs one list packs all lists. So if any list is packed, a field with a single unpacked number is not a list,
+        // and must be the link index.
         let packs = two == FieldEncoding::Packed || five == FieldEncoding::Packed;
         match (three, four) {
             (FieldEncoding::Single, _) if packs => Some(Layout::V1_10),

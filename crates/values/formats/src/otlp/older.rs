@@ -51,7 +51,7 @@ pub(super) struct Sample9 {
     pub(super) timestamps_unix_nano: Vec<u64>,
 }
 
-/// Decodes and validates a request in the layout of 1.9.
+/// Decodes and validates a request that uses the field numbers of OTLP 1.8 or 1.9.
 pub(super) fn v1_9(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]))?;
@@ -138,7 +138,7 @@ pub(super) struct Sample7 {
     pub(super) timestamps_unix_nano: Vec<u64>,
 }
 
-/// Decodes and validates a request in the layout of 1.7.
+/// Decodes and validates a request that uses the field numbers of OTLP 1.7.
 pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let mut locations = 0_usize;
@@ -148,7 +148,8 @@ pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export
     Ok(export)
 }
 
-/// Converts a 1.7 dictionary. Functions, links and mappings are shifted by one, because index 0 now means "not set".
+/// Converts the dictionary of an OTLP 1.7 request to the newest form. The indexes of functions, links and mappings grow by one, because
+/// later versions reserve index 0 for "not set".
 fn dictionary7(tables: Dictionary7) -> Dictionary {
     let Dictionary7 { mapping_table, location_table, function_table, link_table, mut string_table, attribute_table } =
         tables;
@@ -209,7 +210,7 @@ fn profiles7(
         ..Profile::default()
     };
     if types == 0 {
-        return Err("sample type is missing".to_owned());
+        return Err("sample type is missing: each OTLP profile must set `sample_type`".to_owned());
     }
     if types > TYPES_MAX {
         return Err(format!("a profile has {types} sample types, the limit is {TYPES_MAX}"));
@@ -225,7 +226,7 @@ fn sample7(
 ) -> Result<Sample, String> {
     let range = usize::try_from(sample.locations_start_index).ok().zip(usize::try_from(sample.locations_length).ok());
     let range = range.and_then(|(start, length)| profile.location_indices.get(start..start.checked_add(length)?));
-    let range = range.ok_or("a sample's locations are out of range")?;
+    let range = range.ok_or("a sample of an OTLP 1.7 profile refers to a range outside the profile's `location_indices`")?;
     *locations += range.len();
     if *locations > LOCATIONS_MAX {
         return Err(format!("the samples have more than {LOCATIONS_MAX} locations in total: send smaller requests"));
@@ -240,7 +241,7 @@ fn sample7(
     })
 }
 
-/// Converts a table index. It always fits, because a table has fewer entries than its message has bytes.
+/// Converts a table index to `i32`. It always fits, because a table has fewer entries than the request has bytes.
 fn index(index: usize) -> i32 {
     i32::try_from(index).unwrap_or(i32::MAX)
 }

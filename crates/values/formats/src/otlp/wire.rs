@@ -1,5 +1,5 @@
-//! The messages of the newest layout (opentelemetry-proto 1.10 to 1.12), with only the fields that are used. `RawExport` leaves the parts
-//! undecoded that differ between layouts.
+//! The protobuf messages of the newest OTLP version (opentelemetry-proto 1.10 to 1.12), with only the fields that Flamelake uses.
+//! `RawExport` keeps the parts that differ between versions as undecoded bytes.
 
 use bytes::Bytes;
 use prost::Message;
@@ -205,7 +205,7 @@ messages! {
         #[prost(int32, tag = "2")]
         #[serde(deserialize_with = "json::number")]
         unit_strindex: i32,
-        /// Whether values are deltas or cumulative. Only the layouts before 1.9 have this field.
+        /// Whether values are deltas or cumulative. Only OTLP versions before 1.9 have this field.
         #[prost(int32, tag = "3")]
         #[serde(deserialize_with = "temporality")]
         aggregation_temporality: i32,
@@ -229,10 +229,11 @@ messages! {
     }
 }
 
-/// The temporality of values that count from a fixed start instead of from the previous profile.
+/// The value of `aggregation_temporality` for sample values that count from a fixed start instead of from the previous profile.
 pub(super) const CUMULATIVE: i32 = 2;
 
-/// Reads a temporality, which JSON gives as a number or by its name. Only [`CUMULATIVE`] has an effect, so any other value is 0.
+/// Reads the field `aggregation_temporality`, which JSON gives as a number or by name. Only [`CUMULATIVE`] has an effect, so any other
+/// value is read as 0.
 fn temporality<'de, D: serde::Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
     let value = serde_json::Value::deserialize(from)?;
     let is_cumulative = value == CUMULATIVE || value == "2" || value == "AGGREGATION_TEMPORALITY_CUMULATIVE";
@@ -244,19 +245,20 @@ pub(super) const JSON_LAYOUT_1_7: u32 = 7;
 /// The value of [`RawExport::json_layout`] for JSON with the field names of 1.8 or later.
 pub(super) const JSON_LAYOUT_1_10: u32 = 10;
 
-/// A request whose profiles and tables are not decoded yet.
+/// An OTLP export request whose profiles and dictionary are still undecoded bytes, because their field numbers depend on the OTLP version.
 #[derive(Clone, PartialEq, Message)]
 pub struct RawExport {
     #[prost(message, repeated, tag = "1")]
     pub(crate) resource_profiles: Vec<RawResourceProfiles>,
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub(crate) dictionary: Option<Bytes>,
-    /// The layout of a request that arrived as JSON. 0 = detect it from the wire types. This field is not in the specification.
+    /// For a request that arrived as JSON, the OTLP version that its field names belong to. 0 means that the version must be detected from
+    /// the protobuf wire types. This field is not in the specification.
     #[prost(uint32, tag = "1000")]
     pub(crate) json_layout: u32,
 }
 
-/// A resource whose profiles are not decoded yet.
+/// The OTLP message `ResourceProfiles`, with its profiles still as undecoded bytes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RawResourceProfiles {
     #[prost(message, optional, tag = "1")]
@@ -265,7 +267,7 @@ pub(crate) struct RawResourceProfiles {
     pub(crate) scope_profiles: Vec<RawScopeProfiles>,
 }
 
-/// A scope whose profiles are not decoded yet.
+/// The OTLP message `ScopeProfiles`, with its profiles still as undecoded bytes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RawScopeProfiles {
     #[prost(message, optional, tag = "1")]

@@ -3,7 +3,8 @@
 
 use super::{Frame, frame};
 
-/// Width that perf pads a period to. Process ids are padded to fewer columns.
+/// The number of columns to which perf pads an event's period. Process ids are padded to fewer columns, so the padding distinguishes the
+/// two.
 const PERIOD_COLUMNS: usize = 10;
 /// The letters of event modifiers, such as user, kernel, precise and pinned.
 const MODIFIERS: &str = "ukhpPHGSDIWeb";
@@ -43,7 +44,8 @@ impl<'a> Event<'a> {
         let end = event_end(after).filter(|_| after.starts_with(|c: char| c.is_ascii_alphabetic()))?;
         let event = &after[..end];
         let rest = after[end + 1..].trim();
-        // With only a program name before the event, accept the line only if it is not indented and ends after the event.
+        // A line such as `word event:` could be ordinary text. If it has no time, process id or period, accept it only if it is not
+        // indented and ends after the event name.
         if time.is_none() && !has_id && period.is_none() && (is_indented || !rest.is_empty()) {
             return None;
         }
@@ -53,7 +55,8 @@ impl<'a> Event<'a> {
         Some(Self { program, kind, period, has_time: time.is_some(), frame: place })
     }
 
-    /// Splits a line without a timestamp before the period, or before the event name if it has no period.
+    /// Splits a header line that has no timestamp into two parts. The second part starts at the event's period, or at the event name if the
+    /// line has no period.
     fn without_time(line: &str) -> Option<(&str, &str)> {
         let (event, _) = words(line).find(|(at, word)| *at > 0 && word.ends_with(':') && word.len() > 1)?;
         let before = line[..event].trim_end();
@@ -61,7 +64,8 @@ impl<'a> Event<'a> {
         if !is_number(&before[number..]) || number == 0 {
             return Some((before, &line[event..]));
         }
-        // The last number is a period if an id precedes it, or if it is padded to the width of a period.
+        // The number before the event name can be a process id or a period. It is a period if a process id precedes it, or if it is padded
+        // to the width of a period.
         let rest = before[..number].trim_end();
         let has_id = rest.rsplit([' ', '\t']).next().is_some_and(is_id) && rest.contains([' ', '\t']);
         let is_period = has_id || before.len() - rest.len() > PERIOD_COLUMNS;
@@ -75,8 +79,8 @@ fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     words.map(move |word| (word.as_ptr() as usize - line.as_ptr() as usize, word))
 }
 
-/// Returns the program name and whether an id follows it. Names may contain spaces and digits, so ids, CPU and flags are stripped from the
-/// end.
+/// Returns the program name, and whether a process id follows it. A name may contain spaces and digits, so it is found by stripping the
+/// ids, the CPU number and the flags from the end.
 fn program(before: &str) -> (&str, bool) {
     let mut rest = before.trim();
     let mut has_id = false;
@@ -88,7 +92,7 @@ fn program(before: &str) -> (&str, bool) {
         }
         rest = program.trim_end();
     }
-    // If the output omits the program, only the id remains.
+    // If the output omits the program name, the remaining text is the process id.
     if !has_id && is_id(rest) { ("", true) } else { (rest, has_id) }
 }
 
@@ -96,7 +100,7 @@ fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Matches `4711` or `4711/4712`. Kernel threads may have -1.
+/// Whether a word is a process id such as `4711`, or a process and thread id such as `4711/4712`. Kernel threads may have the id -1.
 fn is_id(word: &str) -> bool {
     let (pid, tid) = word.split_once('/').unwrap_or((word, "0"));
     [pid, tid].iter().all(|id| is_number(id.strip_prefix('-').unwrap_or(id)))
@@ -126,7 +130,8 @@ fn event_end(text: &str) -> Option<usize> {
     Some(word.len())
 }
 
-/// Strips modifiers after `:` or `/`. The slash occurs on hybrid CPUs, which have each event per core type, as in `cpu_core/cycles/P`.
+/// Strips the modifiers that follow `:` or `/` from an event name. The slash occurs on CPUs with several core types, where perf has one
+/// event per type, as in `cpu_core/cycles/P`.
 fn without_modifiers(event: &str) -> &str {
     match event.rsplit_once([':', '/']) {
         Some((name, last)) if !name.is_empty() && last.chars().all(|c| MODIFIERS.contains(c)) => name,

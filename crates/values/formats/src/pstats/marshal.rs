@@ -13,7 +13,7 @@ pub(super) const EMPTY_TEXT: usize = 0;
 const VALUES_MAX: usize = 8_000_000;
 /// Maximum nesting depth. A real profile is nested four levels deep.
 const DEPTH_MAX: usize = 8;
-/// The bit of a type code that lets later references point to the value.
+/// A flag bit in a value's type code. If it is set, later parts of the file can refer to the value instead of repeating it.
 const REFERABLE: u8 = 0x80;
 const CUT_SHORT: &str = "it is cut short";
 

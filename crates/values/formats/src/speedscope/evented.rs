@@ -1,21 +1,24 @@
-//! Decodes evented profiles. The time between two events is attributed to the stack that is open between them.
+//! Decodes speedscope's evented profiles, which list when each frame opens and closes. The time between two events is attributed to the
+//! stack that is open between them.
 //!
-//! Profilers that synthesise events from samples close frames in any order, sometimes slightly before or after their callees. A closing
-//! frame is therefore removed from wherever it is in the stack, and its callees stay open.
+//! Some profilers derive the events from samples, and may close a frame slightly before or after its callees. A closing frame is therefore
+//! removed from wherever it is in the stack, and its callees stay open.
 
 use super::{FormatError, Frames, Profile, ROOT, Stacks};
 
-/// Limits the work spent on frames that close out of order. Normal files need only a few steps for some of their events.
+/// Maximum number of search steps that are spent on frames that close out of order. It bounds the CPU time for hostile input. A normal file
+/// needs at most a few steps per event.
 const STEPS_MAX: usize = 1 << 26;
 
 /// The stack of open frames, root first.
 #[derive(Debug, Default)]
 struct OpenFrames {
-    /// Each frame with its node in the stacks. Only the first `known` nodes are up to date.
+    /// Each open frame, with the node that represents it in the tree of stacks. Only the nodes of the first `known` entries are up to date.
     frames: Vec<(u32, u32)>,
     known: usize,
     steps: usize,
-    /// Frames that closed at the current time but have not opened yet. They have zero length, and their events are swapped.
+    /// Frames whose close event came before their open event at the same timestamp. Such a frame has zero duration, so its open event is
+    /// ignored when it arrives.
     early: Vec<u32>,
 }
 
@@ -58,7 +61,8 @@ impl OpenFrames {
         if self.steps > STEPS_MAX { Err(FormatError::malformed(text)) } else { Ok(()) }
     }
 
-    /// The node of the current stack. Call it only when time advances, because the stack may be inconsistent between simultaneous events.
+    /// Returns the tree node for the stack that is open now. Call it only when time advances, because the stack may be inconsistent between
+    /// events with the same timestamp.
     fn node(&mut self, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<u32, FormatError> {
         if let Some(frame) = self.early.first() {
             return Err(FormatError::malformed(format!(
@@ -75,7 +79,7 @@ impl OpenFrames {
     }
 }
 
-/// Adds the events of a profile.
+/// Reads the open and close events of one profile, and adds the time between them to the stacks.
 pub(super) fn read(
     profile: &Profile<'_>,
     factor: f64,

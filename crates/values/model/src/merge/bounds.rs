@@ -1,7 +1,7 @@
-//! Size limits of a query result (`docs/operations/memory.md`). Partial and final results have the same bounds.
+//! Size limits of a query result (`docs/operations/memory.md`). Partial and final results have the same limits.
 //!
-//! An error names the bound and what to change. It never reveals which of several counts overflowed first, because that depends on the
-//! layout of the data.
+//! An error names the limit and what to change. If a result exceeds several limits, the error does not reveal which was exceeded first,
+//! because that depends on how the data is stored.
 
 use crate::StatusError;
 use crate::function_index::FUNCTION_OCCURRENCES_MAX;
@@ -14,7 +14,8 @@ use crate::time_series::{count_exemplars, count_points};
 const LABELS_MAX: usize = 1_000_000;
 /// Maximum number of points in time series. It equals the number that PromQL may read.
 const POINTS_MAX: usize = 5_000_000;
-/// A result may have one item per this many bytes of the memory limit. The largest result then takes about a seventh of the memory.
+/// The query memory limit is divided by this number to get the maximum number of items (labels, points and so on) in a result. The largest
+/// allowed result then takes about a seventh of the memory.
 const MEMORY_BYTES_PER_ITEM: u64 = 512;
 
 /// The maximum number of items of each kind in one result.
@@ -24,22 +25,23 @@ pub struct Bounds {
     pub labels: usize,
     /// Maximum number of points in time series.
     pub points: usize,
-    /// Maximum number of candidate profiles for exemplars. All candidates are sent to the querier, as the dots of a heatmap are.
+    /// Maximum number of profiles from which the exemplars of time series are chosen. They need a limit, because all of them are sent to
+    /// the querier.
     pub exemplars: usize,
-    /// Maximum number of dots in a heatmap.
+    /// Maximum number of dots (individual profiles or spans) in a heatmap.
     pub dots: usize,
     /// Maximum number of points in the time series of functions.
     pub function_points: usize,
     /// Maximum number of (function, service) pairs in the result of a function search.
     pub function_occurrences: usize,
-    /// Maximum memory of the trees that a flame graph query keeps unmerged, not counting cached call tries. Trees beyond this limit are
-    /// merged.
+    /// Maximum bytes of memory for the trees that a flame graph query keeps unmerged. Further trees are merged to save memory. Call tries
+    /// (the trees' paths without values) do not count if they are in a cache.
     pub tree_bytes: usize,
 }
 
 impl Bounds {
-    /// Returns the bounds for a memory limit in bytes. The bounds for functions do not scale with the limit, because those results take
-    /// only a few dozen megabytes.
+    /// Derives the size limits of a result from a memory limit in bytes. The limits for results about functions are fixed, because those
+    /// results take at most a few dozen megabytes.
     pub fn for_memory_limit(limit: u64) -> Self {
         let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
         Self {
@@ -53,7 +55,7 @@ impl Bounds {
         }
     }
 
-    /// Checks a partial result. Fails with `resource_exhausted` if every final result that includes it would exceed a bound.
+    /// Checks a partial result. Fails with `resource_exhausted` if it is already certain that the final result will exceed a size limit.
     pub fn check_partial(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Strings(all) => self.check_labels(all.len()),
@@ -66,9 +68,11 @@ impl Bounds {
             PartialResult::FunctionSums(all) => self.check_function_points(all.len()),
             PartialResult::Coverage(all) => self.check_points(all.count_points()),
             PartialResult::Heatmap(all) => self.check_dots(count_dots(all)),
-            // Other parts may have earlier names that displace these, so the count can still fall.
+            // A function search keeps only the alphabetically first names. Merging may replace these names with earlier ones that occur in
+            // fewer services, so the count can still fall.
             PartialResult::Functions(_) => Ok(()),
-            // Trees and profiles need no bound: they are no larger than the symbols that their sources already hold in memory.
+            // Trees and profiles need no size limit. They are no larger than the symbol tables from which they are built, and those are
+            // already in memory.
             PartialResult::Tree(_)
             | PartialResult::TreeSet(_)
             | PartialResult::LocalTopK(_)
@@ -77,7 +81,7 @@ impl Bounds {
         }
     }
 
-    /// Checks a final result. Fails with `resource_exhausted` if it exceeds a bound.
+    /// Checks a final result. Fails with `resource_exhausted` if it exceeds a size limit.
     pub fn check_final(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Functions(all) => self.check_function_places(all.count_occurrences()),
@@ -85,7 +89,7 @@ impl Bounds {
         }
     }
 
-    /// Checks a count against [`labels`](Self::labels).
+    /// Fails with `resource_exhausted` if `count` exceeds [`labels`](Self::labels), the limit on label names, values or sets.
     pub fn check_labels(&self, count: usize) -> Result<(), StatusError> {
         let max = self.labels;
         check(count, max, || {
@@ -93,12 +97,13 @@ impl Bounds {
         })
     }
 
-    /// Checks a count against [`points`](Self::points).
+    /// Fails with `resource_exhausted` if `count` exceeds [`points`](Self::points), the limit on points in time series.
     pub fn check_points(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.points, || self.too_many_points())
     }
 
-    /// Checks a count against [`exemplars`](Self::exemplars).
+    /// Fails with `resource_exhausted` if `count` exceeds [`exemplars`](Self::exemplars), the limit on profiles from which exemplars are
+    /// chosen.
     pub fn check_exemplars(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.exemplars, || self.too_many_points())
     }
@@ -112,14 +117,15 @@ impl Bounds {
         )
     }
 
-    /// Checks a count against [`dots`](Self::dots).
+    /// Fails with `resource_exhausted` if `count` exceeds [`dots`](Self::dots), the limit on profiles or spans in a heatmap.
     pub fn check_dots(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.dots, || {
             format!("{} heatmap dots (profiles or spans): add matchers or shorten the range", self.dots)
         })
     }
 
-    /// Checks a count against [`function_points`](Self::function_points).
+    /// Fails with `resource_exhausted` if `count` exceeds [`function_points`](Self::function_points), the limit on points in the time
+    /// series of functions.
     pub fn check_function_points(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_points;
         check(count, max, || {
@@ -129,7 +135,8 @@ impl Bounds {
         })
     }
 
-    /// Checks a count against [`function_occurrences`](Self::function_occurrences). Valid only for a final result.
+    /// Fails with `resource_exhausted` if `count` exceeds [`function_occurrences`](Self::function_occurrences), the limit on (function,
+    /// service) pairs. Call it only for a final result, because the count of a partial result can still fall.
     fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_occurrences;
         check(count, max, || {
@@ -138,9 +145,9 @@ impl Bounds {
     }
 }
 
-fn check(count: usize, max: usize, what: impl FnOnce() -> String) -> Result<(), StatusError> {
+fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) -> Result<(), StatusError> {
     if count <= max {
         return Ok(());
     }
-    Err(StatusError::resource_exhausted(format!("the answer has more than {}", what())))
+    Err(StatusError::resource_exhausted(format!("the answer has more than {}", limit_and_advice())))
 }

@@ -1,6 +1,7 @@
 //! The names of runtimes and of widely used libraries, for profiles whose paths do not show where code comes from.
 
-/// The first name segment of the standard packages of Go, the JVM, .NET, Rust, C++ and Node.js, and of frames that profilers add.
+/// The first segments of names that belong to the standard libraries of Go, the JVM, .NET, Rust, C++ and Node.js. The list also has the
+/// names of frames that profilers add themselves.
 #[rustfmt::skip]
 pub(super) const RUNTIME_ROOTS: &[&str] = &[
     "archive", "bufio", "bytes", "cmp", "compress", "container", "context", "crypto", "database", "embed", "encoding", "errors", "expvar",

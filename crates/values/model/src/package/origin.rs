@@ -44,8 +44,8 @@ impl Symbol<'_> {
         if is_native && (is_system || is_below(known::RUNTIME_FOLDERS)) {
             return Origin::Runtime;
         }
-        // Go puts the version into the path of a dependency. A module that `go.mod` replaces with a local folder has only a placeholder
-        // version, and counts as own code.
+        // Go puts the version into the path of a dependency. If `go.mod` replaces a module with a local folder, the version is only a
+        // placeholder. Such a module counts as the service's own code, not as a library.
         let is_local = |version: &str| ["0.0.0/", "0.0.0-00010101000000-"].iter().any(|none| version.starts_with(none));
         let is_module =
             path.split_once("@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
@@ -55,8 +55,8 @@ impl Symbol<'_> {
         }
     }
 
-    /// Guesses the origin of a C function, which has no package. It counts as own code only if its source file or binary shows that it is
-    /// part of the program.
+    /// Guesses the origin of a C function, which has no package. It counts as the service's own code only if its source file or binary
+    /// shows that it is part of the program, not of a library.
     fn origin_of_c(&self) -> Origin {
         let is_in_program = match self.file.rsplit_once('.') {
             Some((_, extension)) => ["c", "cc", "cpp", "cxx", "h", "hpp", "rs"].contains(&extension),
@@ -70,7 +70,8 @@ impl Symbol<'_> {
         if is_bare_method && known::JVM_CLASSES.iter().any(|start| function.starts_with(start)) {
             return Origin::Runtime;
         }
-        // Profilers of the JVM add native frames such as `libjvm.so.JVM_Clone` and the allocated class `byte[]`.
+        // Recognise the frames that JVM profilers add and that are not Java methods: native functions such as `libjvm.so.JVM_Clone`, and
+        // allocated array types such as `byte[]`.
         let is_native = function.starts_with(['[', '<']) && !function.contains('/') && !function.contains("::")
             || function.split(['/', ' ']).next().is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
             || function.ends_with("[]");
@@ -81,7 +82,8 @@ impl Symbol<'_> {
             return Origin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
-        // Domains such as `go.acme.com/shop` and packages such as `io.acme.shop` start like packages of Go's standard library.
+        // The service's own packages can start like those of Go's standard library. Examples are the domain `go.acme.com/shop` and the Java
+        // package `io.acme.shop`.
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
@@ -98,8 +100,8 @@ impl Symbol<'_> {
 fn is_runtime_frame(name: &str) -> bool {
     let is_classless =
         name.strip_prefix('.').is_some_and(|rest| !rest.starts_with(['/', '.']) && script_in(name).is_none());
-    // The frame of an allocated class counts as runtime, even if the class is from a library. The allocation is then attributed to the
-    // method that made it.
+    // A frame that names the class of an allocated object counts as runtime code, even if the class is from a library. The allocation is
+    // then attributed to the method that made it.
     let is_allocated = name
         .strip_prefix(ALLOCATED_CLASS_PREFIX)
         .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));

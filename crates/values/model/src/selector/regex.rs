@@ -252,7 +252,8 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// Translates `\Q…\E`, starting at the `Q`. Leaves one last character for the caller to consume.
+    /// Translates `\Q…\E`, starting at the `Q`. It leaves the last character of the sequence unread, because the caller always consumes one
+    /// character afterwards.
     fn quoted(&mut self) {
         let text = &self.rest[1..];
         let (inside, after) =
@@ -341,7 +342,8 @@ impl<'a> Translator<'a> {
 
     fn class_item(&mut self) -> Result<(), String> {
         if let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(|text| text.split_once(":]")) {
-            // The engine would silently treat an unknown name as a class of its letters.
+            // Check the class name here. The regex engine would silently read an unknown name such as `[:foo:]` as the set of its
+            // characters.
             if !POSIX_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
                 return Err(format!("invalid character class range: `[:{name}:]`"));
             }

@@ -67,7 +67,7 @@ impl FrameMatch {
         matches!(self.test, Test::Origin(_))
     }
 
-    /// Whether the pattern matches a function with the given origin.
+    /// Whether the pattern matches a function. `origin` says whether the function is the service's own code, library code or runtime code.
     pub fn matches(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
         match &self.test {
             Test::Name(name) => symbol.name == name,

@@ -1,12 +1,12 @@
-//! Encodes a source position in a frame name, which the querier can decode again. A query for a table of functions then returns a table of
-//! source lines.
+//! Encodes a source position in a frame name, which the querier can decode again. With such names, the query that sums values per function
+//! returns sums per source line.
 
 use std::fmt::Write as _;
 
 use crate::StatusError;
 use crate::function_regex::FunctionRegex;
 
-/// A line of a function, or one of the calls that are inlined there.
+/// A source line of a function. If `inlined` is set, it instead represents a call that was inlined at that line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position<'a> {
     /// The name of the function.

@@ -30,7 +30,7 @@ const GRANULARITIES: [(&str, Granularity); 4] = [
     ("line", Granularity::Line),
 ];
 
-/// Writes one term, with quotes if its value needs them.
+/// Formats one term of a stack filter as `word=value`, and quotes the value if necessary.
 pub fn write_term(word: &str, value: &str) -> String {
     if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
         return format!("{word}=\"{}\"", value.replace('"', "\"\""));
@@ -43,7 +43,7 @@ fn is_same_word(given: &str, word: &str) -> bool {
     given.replace(['_', '-'], "").eq_ignore_ascii_case(&word.replace('_', ""))
 }
 
-/// Splits a text into the value at its start and the rest.
+/// Reads the quoted or unquoted value at the start of `text`, and returns it with the remaining text.
 fn split_value(text: &str) -> Result<(String, &str), String> {
     let Some(quote) = text.chars().next().filter(|char| matches!(char, '"' | '\'')) else {
         let (value, rest) = text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()));
@@ -69,7 +69,7 @@ impl StackFilter {
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "the filter of stacks is longer than {TEXT_BYTES_MAX} bytes"
+                "the stack filter exceeds the limit of {TEXT_BYTES_MAX} bytes: shorten it"
             )));
         }
         let mut filter = Self::default();

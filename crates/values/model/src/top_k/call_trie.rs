@@ -13,15 +13,19 @@ use super::node_set::NodeSet;
 
 const NONE: u32 = u32::MAX;
 
-/// A trie of call paths, made of function names. Node 0 is the root, and siblings have different names. All queries on a block's partition
-/// share one call trie.
+/// The call paths of a tree, made of function names, without any values. Node 0 is the root, and siblings have different names. All queries
+/// on the same service in the same block share one call trie.
 #[derive(Clone, Debug)]
 pub struct CallTrie {
     parents: Parents,
     node_names: NodeNames,
-    /// The *forks*, which are the nodes with several children. Each fork has a heading entry, followed by one entry per child. In a
-    /// heading, `node` is the fork's id and `fork` is its number of children. The last heading is a sentinel without a node. The children's
-    /// data is duplicated here, because walking from sibling to sibling in the other columns would cause a CPU cache miss at each step.
+    /// A table of the *forks*, which are the nodes with several children.
+    ///
+    /// Each fork has a heading entry, followed by one entry per child. In a heading, `node` is the fork's id and `fork` is its number of
+    /// children. The last heading only marks the end of the table.
+    ///
+    /// The child entries repeat data from the other columns. In those columns siblings are far apart, so visiting each sibling would cause
+    /// a CPU cache miss.
     forks: Vec<Place>,
     names: Arc<NameList>,
     id: OnceLock<TrieId>,
@@ -41,13 +45,14 @@ pub(super) enum Step {
     Leave,
 }
 
-/// A node with its name id and the position of the next fork, from which its children can be found.
+/// A position in the call trie: a node, its name id, and the next fork (node with several children). The node's children can be found from
+/// it without a search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) node: u32,
     pub(super) name: u32,
-    /// The index in `forks` of the heading of the first fork at or after this node. Up to that fork, a node's only child is the node with
-    /// the next id.
+    /// The index in `forks` of the entry for the first fork (node with several children) at or after this node. Until that fork, each
+    /// node's only child is the node with the next id.
     fork: u32,
 }
 
@@ -62,7 +67,8 @@ impl CallTrie {
     ) -> Option<Self> {
         let mut ends = vec![u32::try_from(parents.len()).ok()?; parents.len()];
         for (node, parent) in (0..).zip(&parents).skip(1) {
-            // Every subtree between the previous node and this node's parent ends at this node.
+            // In preorder, the ancestors of the previous node that are below this node's parent are now complete. Record that their
+            // subtrees end at this node.
             let mut open: u32 = node - 1;
             while open > *parent {
                 ends[open as usize] = node;
@@ -75,12 +81,13 @@ impl CallTrie {
         Some(Self::new(&parents, ends, node_names, NameList::new(names, name_ends)))
     }
 
-    /// Builds the columns and the fork table. For each node, `ends` holds the first id after its subtree, which is the id of its next
-    /// sibling if it has one.
+    /// Builds the per-node columns and the table of forks (nodes with several children). For each node, `ends` holds the first id after its
+    /// subtree. That is the id of its next sibling, if it has one.
     fn new(parents: &[u32], mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
         let mut forks = Vec::new();
         for at in 0..ends.len() {
-            // Later iterations do not need this node's end, so reuse the entry for the index of the node's next fork.
+            // This node's entry in `ends` is not needed again. To save an array, reuse it for the index of the node's next fork (node with
+            // several children).
             let end = std::mem::replace(&mut ends[at], forks.len() as u32);
             if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
                 continue;
@@ -109,8 +116,11 @@ impl CallTrie {
         Self { parents, node_names, forks, names: Arc::new(names), id, recursive_calls, is_received: false }
     }
 
-    /// Builds a call trie that has only the paths to `leaves`, and rewrites the node ids in `leaves` to the new ids. The old ids must be
-    /// below `count`, with the root as 0 and parents first. `describe` returns an old node's parent and name id.
+    /// Builds a call trie from another tree, keeping only the paths that lead to the nodes in `leaves`. The node ids in `leaves` are
+    /// rewritten to the ids in the new trie.
+    ///
+    /// The ids of the other tree must be below `count`, with the root as 0 and parents before children. `describe` returns the parent and
+    /// the name id of a node in that tree.
     pub fn from_paths<'a, T>(
         leaves: &mut [(u32, T)],
         count: usize,
@@ -131,8 +141,8 @@ impl CallTrie {
         let mut parents = vec![0; ends.len()];
         let mut names = String::new();
         let mut name_ends = Vec::new();
-        // Reuse `sizes` for the new id of each old node. While a node's children are being numbered, its entry in `ends` is the id of its
-        // next child.
+        // To save an array, reuse `sizes` to map each old node id to its new id. While the children of a node are being numbered, the
+        // node's entry in `ends` holds the id for its next child.
         let mut ids = sizes;
         let mut own_names = Vec::new();
         ids[0] = 0;
@@ -261,8 +271,8 @@ impl CallTrie {
         Place { node: 0, name: NONE, fork: 0 }
     }
 
-    /// Returns the id of the first fork at or after this node in preorder, which need not be a descendant. If no fork follows, the result
-    /// is larger than any node id.
+    /// Returns the id of the first fork (node with several children) at or after this node in preorder. It need not be a descendant. If no
+    /// fork follows, the result is larger than any node id.
     #[inline]
     pub(super) fn next_fork(&self, place: Place) -> u32 {
         self.forks[place.fork as usize].node
@@ -275,18 +285,20 @@ impl CallTrie {
         if steps == 0 { place } else { Place { node, name: self.name_of(node), fork: place.fork } }
     }
 
-    /// Prefetches the names of the single children below a node, and the children of the next fork, into the CPU cache.
+    /// Prefetches into the CPU cache what a walk down from this node reads next. That is the names along its chain of single children, and
+    /// the children of the next node that has several.
     #[inline]
     pub(super) fn touch_run(&self, place: Place) {
         let heading = self.forks[place.fork as usize];
-        // Select the index instead of skipping the load, because the CPU could not predict that branch.
+        // A node that is itself a fork needs no name prefetched. Load the root's name for it instead of skipping the load, because the CPU
+        // could not predict that branch.
         let name = self.name_of(if heading.node == place.node { 0 } else { place.node });
         // Five entries fit into a cache line, so these offsets prefetch the next three lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
         std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
     }
 
-    /// Returns the children of a fork, sorted by id. The slice is empty for a node with fewer than two children.
+    /// Returns the children of a node that has several, sorted by id. The slice is empty for a node with fewer than two children.
     #[inline]
     pub(super) fn fork_children(&self, place: Place) -> &[Place] {
         let heading = self.forks[place.fork as usize];

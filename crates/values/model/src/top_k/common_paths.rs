@@ -1,4 +1,5 @@
-//! Assigns common ids to the call paths of many trees. Each path of a call trie is matched by name only once, however many trees use it.
+//! Gives each call path one id that is the same across many trees. Trees can share a call trie (their paths without values), and each path
+//! of a trie is looked up by name only once.
 
 use foldhash::HashMap;
 
@@ -6,15 +7,17 @@ use super::{SourceTree, TreeSet, TrieId};
 use crate::tree::{ROOT, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
-/// Marks a node or name that is queued to get its common id.
+/// A placeholder in an id mapping. It marks a node or name that has been queued, but does not have its id in the combined paths yet.
 const LISTED: u32 = u32::MAX - 1;
-/// The cached id mappings of call tries are cleared when they have this many times as many nodes as there are common paths, and more than
-/// [`KEPT_NODES_MIN`] nodes. The factor leaves room for the last hour of a cluster, which has seven tries per program: four from blocks and
-/// three from ingester heads.
+/// Limits the cached mappings from the nodes of each call trie to the combined path ids. They are cleared when they cover this many times
+/// as many nodes as there are combined paths, and also more than [`KEPT_NODES_MIN`] nodes.
+///
+/// The factor is large enough for a query over the last hour of a cluster. That reads seven call tries per program: four from blocks and
+/// three from the memory of ingesters.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 
-/// The call paths of all trees that were added so far. A path keeps its id when further paths are added.
+/// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
 pub struct CommonPaths {
     paths: Tree,
@@ -23,7 +26,8 @@ pub struct CommonPaths {
     trie_nodes: usize,
 }
 
-/// Maps the nodes and names of one call trie to their common ids. Entries are filled in when a value first needs them.
+/// Maps the nodes and names of one call trie to their ids in the combined paths of all trees. An entry is filled in when a value on that
+/// path is first added.
 #[derive(Debug, Default)]
 struct TrieNumbers {
     nodes: Vec<u32>,
@@ -36,7 +40,7 @@ impl CommonPaths {
         &self.paths
     }
 
-    /// Estimates the memory of the paths, including the id mappings that further call tries may add.
+    /// Estimates the bytes of memory for the paths. It includes room for the cached id mappings that adding further trees may create.
     pub fn memory_bytes(&self) -> usize {
         self.paths.memory_bytes() + KEPT_FACTOR * self.paths.len() * size_of::<u32>()
     }
@@ -64,8 +68,9 @@ impl CommonPaths {
 }
 
 impl TrieNumbers {
-    /// Adds the tree's new paths to `paths`, and appends its self values to `values` under their common ids. Each step is a separate loop,
-    /// because the arrays do not fit into the CPU cache, and short loops let the CPU overlap their loads.
+    /// Adds the tree's new paths to `paths`, and appends its self values to `values`, keyed by the node ids in `paths`.
+    ///
+    /// Each step is a separate loop. The arrays do not fit into the CPU cache, and short loops let the CPU overlap the cache misses.
     fn add(&mut self, tree: &SourceTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
         let trie = &**tree.trie();
         let first = values.len();

@@ -1,24 +1,24 @@
-//! Converts self values on a call trie to sums per function.
+//! Computes the self value and the total of each function from the self values of the nodes of a call trie.
 //!
 //! A function's total is the sum over the subtrees of its outermost calls, so recursion counts once. The nodes are visited in reverse
 //! preorder. A subtree's total is therefore complete when its root is reached, and chains of single children are read sequentially.
 
 use super::CallTrie;
 
-/// Computes the sums per function for a list of self values on a call trie. It can be reused for many lists, and holds the result of the
-/// last one. The work is proportional to the number of nodes on the paths to the values.
+/// Computes the self value and the total of each function, given the self values of some nodes of a call trie. It can be reused for many
+/// lists of values, and holds the result of the last one. The time is proportional to the number of nodes on the paths to those values.
 #[derive(Debug)]
 pub struct FunctionFold<'a> {
     trie: &'a CallTrie,
     /// The self value and the total, by name id.
     sums: Vec<[i64; 2]>,
     is_found: Vec<bool>,
-    /// The name ids on the paths to the values of the last run.
+    /// The name ids of the functions that occurred in the last computation.
     found: Vec<u32>,
 }
 
 impl<'a> FunctionFold<'a> {
-    /// Creates a fold for values on this call trie.
+    /// Prepares to compute sums per function for values on the nodes of this call trie.
     pub fn new(trie: &'a CallTrie) -> Self {
         let names = trie.name_count();
         Self { trie, sums: vec![[0; 2]; names], is_found: vec![false; names], found: Vec::new() }
@@ -35,8 +35,8 @@ impl<'a> FunctionFold<'a> {
         let sums = &mut sums[..];
         let is_found = &mut is_found[..];
         let recursive_calls = trie.recursive_calls();
-        // The totals of finished subtrees that have yet to be added to their parents, as `(parent, total)`. These parents are all on one
-        // path, so their ids are ascending.
+        // The totals of finished subtrees that have yet to be added to their parents, as `(parent, total)`. All these parents are ancestors
+        // of the current node, so their ids are ascending.
         let mut waiting: Vec<(u32, i64)> = Vec::new();
         let last = |list: &[(u32, i64)]| list.last().map_or(0, |(node, _)| *node);
         while let mut node @ 1.. = last(values).max(last(&waiting)) {
@@ -49,7 +49,8 @@ impl<'a> FunctionFold<'a> {
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
             }
-            // The total stays the same on the way up, until a node has a self value or another child.
+            // While walking towards the root, the total changes only at a node that has a self value or another child. Find the next such
+            // node.
             let next = last(values).max(last(&waiting));
             loop {
                 // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.
@@ -68,7 +69,7 @@ impl<'a> FunctionFold<'a> {
         }
     }
 
-    /// Lists the name ids on the paths to the values of the last [run](Self::run), in no particular order.
+    /// Lists the name ids of the functions that occurred in the last [computation](Self::run), in no particular order.
     pub fn found_names(&self) -> &[u32] {
         &self.found
     }

@@ -1,8 +1,9 @@
-//! Finds the nodes that a flame graph shows, or else determines what the next round must request to be certain of them.
+//! Finds the nodes that a flame graph shows, from the lists of heaviest nodes (*local top-k lists*) that the servers sent. If the result is
+//! uncertain, it determines what to request from the servers in the next round.
 //!
-//! The *cut* is the smallest total that is shown. Adding up a node's totals in the members' local top-k lists gives a lower bound for its
-//! true total, so the *n*-th largest lower bound is at most the true cut. The result is exact if every node that could reach this cut is
-//! present in all local top-k lists.
+//! The *cut* is the smallest total that is shown. A list may omit a node, so adding up a node's totals from all lists gives only a lower
+//! bound for its true total. The *n*-th largest lower bound is therefore at most the true cut. The result is exact if every node that could
+//! reach this cut is present in all lists.
 
 use std::sync::Arc;
 
@@ -15,23 +16,25 @@ use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
 use crate::tree::TreeView;
 
-/// The next round also requests nodes that are up to `cut / MARGIN_SHARE` below the cut, because new profiles can arrive between rounds.
+/// Sets a safety margin below the *cut*, the smallest total that is shown. The next round of requests also includes nodes that are up to
+/// `cut / MARGIN_SHARE` below the cut, because new profiles can arrive between rounds.
 const MARGIN_SHARE: i64 = 8;
 /// Maximum memory of a list of paths that is sent to other processes.
 const LIST_BYTES_MAX: usize = 16 << 20;
 
-/// The heaviest nodes across all sources, with their exact values on each side of a comparison.
+/// The heaviest nodes of the sum of all servers' trees, with their exact values. `SIDES` is 1 for a flame graph, and 2 for a diff, where
+/// each node has values for both compared profiles.
 #[derive(Clone, Debug)]
 pub struct GlobalTopK<const SIDES: usize>(ShownNodes<SIDES>);
 
-/// The outcome of one round of a distributed top-k query.
+/// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
 pub enum TopKOutcome<const SIDES: usize> {
     /// The heaviest nodes are known exactly.
     Exact(GlobalTopK<SIDES>),
-    /// The result is still uncertain, so the query must be repeated with this demand.
+    /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
     NeedsAnotherRound(Demand),
-    /// The top-k search cannot find the result, so the query must be repeated for complete trees.
+    /// The heaviest nodes cannot be found from truncated trees, so the query must be repeated to fetch the complete trees.
     NeedsWholeTrees,
 }
 
@@ -51,7 +54,7 @@ impl GlobalTopK<1> {
         self.0.nodes()[0].totals[0]
     }
 
-    /// The smallest total that is shown.
+    /// Returns the threshold of the flame graph: the smallest total of any node that is shown.
     pub fn cut(&self) -> i64 {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
@@ -77,8 +80,8 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         self.0.nodes().len() - 1
     }
 
-    /// Finds the `max_nodes` heaviest nodes in the tree sets that were returned for `demand`. `max_nodes` must not be 0. A flame graph has
-    /// one side, and a diff has two.
+    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `demand`. `max_nodes` must not be 0.
+    /// `sides` has one set of trees for a flame graph, and two for a diff: one per compared profile.
     pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &Demand) -> TopKOutcome<SIDES> {
         let trees = sides.map(TreeSet::into_trees);
         if let [side] = &trees[..]
@@ -102,19 +105,20 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
     }
 }
 
-/// The state of a top-k search: a lazy merge that has been expanded down to the cut, the smallest total that is shown.
+/// The state of a search for the heaviest nodes. The trees are merged from the root down, but only as far as the nodes that may be shown.
 struct Search<'a, const SIDES: usize> {
     merge: LazyMerge<'a, SIDES>,
-    /// The expanded nodes, the heaviest first.
+    /// The nodes that have been selected and whose children have been merged, the heaviest first.
     taken: Vec<u32>,
-    /// The number of nodes in `taken` whose weight reaches the cut.
+    /// The number of nodes in `taken` that are heavy enough to be shown.
     shown: usize,
-    /// The smallest weight that is shown, based on the lower bounds from the local top-k lists.
+    /// The smallest total that is shown. It is a lower bound for the true threshold, because servers may have omitted nodes.
     cut: i64,
 }
 
 impl<'a, const SIDES: usize> Search<'a, SIDES> {
-    /// Runs the search. Returns `None` if there are so many tied nodes or siblings that merging complete trees is cheaper.
+    /// Runs the search for the heaviest nodes. Returns `None` if so many nodes have equal totals or the same parent that merging the
+    /// complete trees is cheaper.
     fn run(merge: LazyMerge<'a, SIDES>, max_nodes: usize) -> Option<Self> {
         let mut search = Self { merge, taken: Vec::new(), shown: 0, cut: 1 };
         search.take_heaviest(max_nodes)?;
@@ -122,8 +126,8 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(search)
     }
 
-    /// Selects the nodes with the largest lower bounds, including all that tie with the last one. The weight of the last one becomes the
-    /// cut.
+    /// Selects the `max_nodes` nodes with the largest known totals, and all that tie with the last one. The total of the last one becomes
+    /// the cut, the smallest total that is shown.
     fn take_heaviest(&mut self, max_nodes: usize) -> Option<()> {
         // In a diff, the root counts as a node (docs/compatibility/query.md#differences).
         let wanted = max_nodes - usize::from(SIDES > 1);
@@ -140,12 +144,13 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(())
     }
 
-    /// Selects the nodes whose upper bound is close to the cut or above it, because they may turn out to be shown.
+    /// Selects further nodes that may turn out to be shown once all servers have reported them. These are the nodes whose largest possible
+    /// total is near or above the cut, the smallest total that is shown.
     fn take_candidates(&mut self, max_nodes: usize) -> Option<()> {
         let cut = self.cut;
         let bound = self.bound();
-        // If the bound for omitted nodes reaches the cut, any node could be shown. Listing candidates is then useless, and the next round
-        // must lower the floor instead.
+        // `bound` is the largest total that a node can have if no server sent it. If that reaches the smallest shown total, any node could
+        // be shown, so listing candidates is useless. The next round must instead lower the total above which servers send every node.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
             // A node that an earlier round requested is requested again. Otherwise two nodes could be uncertain in alternating rounds, and
@@ -164,19 +169,19 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         (!self.merge.is_too_large(max_nodes)).then_some(())
     }
 
-    /// The upper bound of a node that no member has sent.
+    /// The largest total that a node can have if no server has sent it.
     fn bound(&self) -> i64 {
         self.merge.bounds.into_iter().max().unwrap_or(0)
     }
 
-    /// Whether the exact total is known for every node that could reach the cut.
+    /// Whether the exact total is known for every node that could be heavy enough to be shown.
     fn is_exact(&self) -> bool {
         let mut nodes = self.taken.iter().map(|at| &self.merge.nodes[*at as usize]);
         self.bound() < self.cut && nodes.all(|node| node.is_exact() || node.weight_max() < self.cut)
     }
 
-    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory sequentially. Returns `None` if two
-    /// siblings have the same name, which only happens with a malformed source.
+    /// Copies the shown nodes in the order in which they are drawn, so that drawing reads memory sequentially. Returns `None` if two
+    /// siblings have the same name, which happens only if an input tree is malformed.
     fn copy_shown(&self) -> Option<ShownNodes<SIDES>> {
         let Self { merge, shown, cut, .. } = self;
         let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
@@ -202,9 +207,10 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(ShownNodes::new(nodes, Arc::new(NameList::from_names(&merge.names))))
     }
 
-    /// Builds the demand for the next round, which lists the nodes that may be shown. If the bounds of omitted nodes are near the cut, it
-    /// also lowers the *floor*: the total above which members must send a node. The floors of all members then add up to at most half of
-    /// the cut.
+    /// Builds the request for the next round, which lists the nodes that may be shown.
+    ///
+    /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers the *floor*: the total
+    /// above which a server must send every node. The floors of all servers then add up to at most half of the smallest shown total.
     fn next_demand(&self, before: &Demand, local_lists: i64) -> TopKOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };

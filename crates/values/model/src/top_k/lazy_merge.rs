@@ -1,4 +1,5 @@
-//! Merges trees lazily: the children of a node are found, named and added up only when the node is expanded.
+//! Merges trees lazily, from the root down. To *expand* a node means to find its children in all trees, match them by name and add up their
+//! totals. Only the nodes that a search selects are expanded.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,21 +12,23 @@ use super::source_tree::Branch;
 const NONE: u32 = u32::MAX;
 /// The initial capacity of the name table, which is enough for a typical flame graph.
 const NAMES_EXPECTED: usize = 7000;
-/// Maximum number of sources whose name lists are matched with each other in advance. With more sources, a query shows few nodes of each,
-/// so matching all their names would not pay off.
+/// Maximum number of input trees whose lists of function names are matched with each other in advance. With more trees, a query shows only
+/// a few nodes of each, so matching all their names would not pay off.
 const MATCHED_SOURCES_MAX: usize = 64;
-/// The memory of one merged node with its name and its place in the queue.
+/// The estimated bytes of memory for one merged node, including its name and its entry in the priority queue.
 const NODE_BYTES: usize = 96;
-/// A lazy merge looks at about this many nodes for each one that it expands.
+/// The estimated number of merged nodes that are created per node that is expanded. Expanding a node creates all its children, including
+/// those that are never shown.
 const SEEN_PER_EXPANDED: usize = 4;
-/// A shown node is in at most about this many trees, on average. Only the paths of libraries are in all services.
+/// A high estimate of the average number of input trees that contain a shown node. It stays small even with many trees, because only the
+/// paths of libraries occur in all services.
 const ORIGINS_PER_NODE: usize = 64;
-/// A lazy merge of large trees may create up to `1 / MERGED_SHARE` as many nodes as they have. It then still needs less memory than their
-/// call tries.
+/// For large input trees, the number of merged nodes is limited to the number of input nodes divided by this factor. The merge then still
+/// needs less memory than the call tries of its inputs.
 const MERGED_SHARE: usize = 32;
 
-/// Returns the number of merged nodes that a lazy merge may create however small its sources are. It needs more only if there are very many
-/// tied nodes or siblings.
+/// Returns the number of merged nodes that a search for `max_nodes` nodes may always create, even if its input trees are small. A search
+/// needs more only if very many nodes have equal totals or the same parent.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
     max_nodes.saturating_mul(8).max(1 << 18)
 }
@@ -36,31 +39,33 @@ pub(super) fn estimate_bytes(trees: usize, nodes: usize, max_nodes: usize) -> us
     nodes.min(nodes_max(max_nodes)) * NODE_BYTES + nodes.min(origins) * size_of::<Origin>()
 }
 
-/// A path of function names that occurs in some of the trees. Arrays have one entry for each side of a comparison.
+/// A node of the merged tree: a path of function names that occurs in at least one input tree. The arrays have one entry for a flame graph,
+/// and two for a diff: one per compared profile.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node<const SIDES: usize> {
-    /// The node's name id. It may be unset until the node is expanded.
+    /// The node's name id. It may be unset until the node is expanded, which means that its children are merged.
     pub(super) name: u32,
     /// The node's total, summed over the trees that contain it.
     pub(super) totals: [i64; SIDES],
-    /// The node's self values, which are set when the node is expanded.
+    /// The node's self value in each compared profile. It is set only when the node is expanded, which means that its children are merged.
     pub(super) values: [i64; SIDES],
-    /// The amount by which the true totals may exceed `totals`, because some local top-k lists may have omitted the node.
+    /// The most by which the true totals can exceed `totals`. Servers that sent only their heaviest nodes may have omitted this one.
     doubts: [i64; SIDES],
-    /// Whether the demand listed this node explicitly, in which case no local top-k has omitted it.
+    /// Whether the querier requested this node by its path. If so, no server has omitted it, and its totals are exact.
     pub(super) is_listed: bool,
     first_origin: u32,
-    /// The index range of the node's children in the merged nodes. It is set when the node is expanded.
+    /// The index range of the node's children among the merged nodes. It is unset until those children have been merged.
     children: [u32; 2],
 }
 
 impl<const SIDES: usize> Node<SIDES> {
-    /// The total of the heavier side, which decides whether the node is shown.
+    /// The total that decides whether the node is shown. In a diff, it is the larger of the node's totals in the two compared profiles.
     pub(super) fn weight(&self) -> i64 {
         self.totals.into_iter().max().unwrap_or(0)
     }
 
-    /// The largest weight that the node can have in the whole trees.
+    /// An upper bound for the node's true weight (its total, or the larger of its two totals in a diff). It includes what servers may have
+    /// omitted.
     pub(super) fn weight_max(&self) -> i64 {
         let with_doubt = |side: usize| self.totals[side].saturating_add(self.doubts[side]);
         if self.is_listed { self.weight() } else { (0..SIDES).map(with_doubt).max().unwrap_or(0) }
@@ -77,16 +82,17 @@ impl<const SIDES: usize> Node<SIDES> {
 
 struct Source<'a> {
     tree: &'a SourceTree,
-    /// The side of the comparison that the tree belongs to. `None` for a demand's list of paths, whose values are ignored.
+    /// The index of the compared profile that the tree belongs to: 0, or 1 for the second profile of a diff. `None` if the tree is only the
+    /// querier's list of requested paths, whose values are ignored.
     side: Option<usize>,
-    /// Maps the source's name ids to merged name ids. Entries are filled in on first use.
+    /// Maps the name ids of this input tree to the name ids of the merged tree. Entries are filled in on first use.
     names: Vec<u32>,
-    /// The index of another source with mostly the same names, and a mapping from this source's name ids to the ids in that source.
+    /// The index of another input tree that has mostly the same function names, and a mapping from this tree's name ids to that tree's.
     kin: Option<(u32, Arc<[u32]>)>,
 }
 
-/// Links each source that has a shared call trie to a source with mostly the same names. Each name is then hashed once, instead of once per
-/// partition.
+/// Links each input tree that has a shared call trie to another input tree with mostly the same function names. Each name is then hashed
+/// only once, instead of once for each block in which it occurs.
 fn match_names(sources: &mut [Source<'_>]) {
     let mut shared = Vec::from_iter((0..sources.len()).filter(|at| sources[*at].tree.is_shared()));
     if !(2..=MATCHED_SOURCES_MAX).contains(&shared.len()) {
@@ -97,7 +103,8 @@ fn match_names(sources: &mut [Source<'_>]) {
     let mut positions = Vec::new();
     for at in shared {
         let names = sources[at].tree.trie().names();
-        // Two sources can be on the same partition: the two sides of a comparison, or groups of profiles with different weights.
+        // Two input trees can have the very same name list, because they read the same stored data. This happens for the two profiles of a
+        // diff, and for groups of profiles that are scaled by different weights.
         if let Some(same) = firsts.iter().position(|first| Arc::ptr_eq(first, names)) {
             sources[at].kin = Some((positions[same], (0..names.len() as u32).collect()));
         } else if let Some((first, ids)) = names.match_with(&firsts) {
@@ -109,7 +116,7 @@ fn match_names(sources: &mut [Source<'_>]) {
     }
 }
 
-/// A node of a source that belongs to a merged node.
+/// A node of one input tree that contributes to a node of the merged tree.
 #[derive(Clone, Copy)]
 struct Origin {
     source: u32,
@@ -117,27 +124,30 @@ struct Origin {
     next: u32,
 }
 
-/// A merge of trees that is computed on demand, from the root down. Node 0 is the root, which is expanded on creation.
+/// A merge of trees that is computed only as far as needed, from the root down. Node 0 is the root, whose children are merged at once.
 pub(super) struct LazyMerge<'a, const SIDES: usize> {
     sources: Vec<Source<'a>>,
-    /// For each side, the sum of the bounds of its local top-k lists. This is the largest total that a path can have if all lists omit it.
+    /// For each compared profile, the largest total that a path can have if no server sent it. It is the sum of the servers' upper bounds
+    /// for their omitted nodes.
     pub(super) bounds: [i64; SIDES],
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
-    /// The nodes that are known but not expanded, by weight.
+    /// The merged nodes whose children have not been merged yet, ordered with the heaviest first.
     queue: Queue,
-    /// Maps each name to its merged id. It stays empty if there is only one source, whose names are already distinct.
+    /// Maps each function name to its id in the merged tree. It stays empty if there is only one input tree, whose names are already
+    /// distinct.
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
-    /// For each name, the newest node that has it. This finds siblings without a hash table.
+    /// For each name id, the most recently created node with that name. While the children of a node are merged, this finds an existing
+    /// child with the same name without a hash table.
     newest: Vec<u32>,
     origins: Vec<Origin>,
-    /// The number of nodes in all sources.
+    /// The total number of nodes in all input trees.
     source_nodes: usize,
 }
 
 impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
-    /// Starts a merge in which about `wanted` nodes will be expanded. Returns `None` if a child can be heavier than its parent, because the
-    /// heaviest nodes cannot then be found from the root down.
+    /// Starts a merge that is expected to select about `wanted` nodes. Returns `None` if a child's total can exceed its parent's, as with
+    /// negative values. The heaviest nodes cannot then be found from the root down.
     pub(super) fn new(
         sides: &'a [Vec<SourceTree>; SIDES],
         listed: Option<&'a SourceTree>,
@@ -189,12 +199,14 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         Some(merge)
     }
 
-    /// Whether the merge has created so many nodes, because of ties or many siblings, that merging complete trees would be as cheap.
+    /// Whether the merge has created so many nodes that merging the complete trees would be as cheap. This happens if very many nodes have
+    /// equal totals or the same parent.
     pub(super) fn is_too_large(&self, max_nodes: usize) -> bool {
         self.nodes.len() > nodes_max(max_nodes).max(self.source_nodes / MERGED_SHARE)
     }
 
-    /// Removes the heaviest unexpanded node from the queue, if its weight is at least `weight_min`. Returns its weight and its index.
+    /// Takes the heaviest node whose children have not been merged from the queue, if its total is at least `weight_min`. Returns that
+    /// total and the node's index.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
         // Nodes of equal weight are far apart in a call trie. Prefetching them together lets the CPU overlap the cache misses.
         self.queue.pop(weight_min, |at| {
@@ -206,7 +218,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         })
     }
 
-    /// Merges the children of `parent`, the node that was popped last, and queues those with a positive weight.
+    /// Merges the children of `parent` across all input trees, and queues those with a positive total. `parent` must be the node that was
+    /// last taken from the queue.
     pub(super) fn expand(&mut self, parent: u32) {
         let first_child = self.nodes.len();
         let mut values = [0; SIDES];
@@ -220,8 +233,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
             for child in tree.children(branch) {
                 #[cfg(test)]
                 super::tests::count_visit();
-                // If only one source has the parent, its children are already distinct. Their names are then looked up later, and only if
-                // they are expanded.
+                // If only one input tree has the parent, its children need no matching by name. Their names are then looked up later, and
+                // only for the children that are selected.
                 let at = if first.next == NONE {
                     self.push(NONE)
                 } else {
@@ -253,7 +266,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         }
     }
 
-    /// Finds or creates the child with this name. The children of the node that is being expanded begin at `first_child`.
+    /// Finds or creates the child with this name below the node whose children are being merged. Those children are stored from the index
+    /// `first_child` on.
     fn child(&mut self, name: u32, first_child: usize) -> usize {
         if (self.newest[name as usize] as usize) < first_child {
             self.newest[name as usize] = self.push(name) as u32;

@@ -1,5 +1,5 @@
-//! The local top-k, which a process sends in place of its complete trees: the heaviest nodes with exact values, and an upper bound for all
-//! other nodes.
+//! The *local top-k*, which a server sends to the querier in place of its complete trees. It has the server's heaviest nodes with exact
+//! values, and an upper bound for the total of any other node.
 
 use std::sync::Arc;
 
@@ -8,16 +8,17 @@ use super::{CallTrie, KnownTries, SourceTree, TreeSet, WholeTrees};
 use crate::StatusError;
 use crate::tree::Tree;
 
-/// Trees with at most this many times the demanded number of nodes are sent in full. Truncating them would save nothing, because several
-/// similar partial results usually need a second round with a list of paths.
+/// A server sends all its nodes if it has at most this many times as many as the querier requested. Truncating so small a tree would save
+/// nothing, because truncated results usually force the querier to send a second request for specific paths.
 const WHOLE_FACTOR: usize = 6;
-/// Trees are also sent in full if they have at most this many times the nodes of their actual local top-k. Ties and a low floor can make a
-/// local top-k much larger than demanded.
+/// A server also sends all its nodes if it has at most this many times as many as its truncated result would contain. That result can be
+/// much larger than requested, because it includes all ties and all nodes above the querier's minimum total.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
-/// The memory of a node in a tree that is merged by name.
+/// The estimated bytes of memory per node when trees are fully merged by function name.
 const MERGED_NODE_BYTES: usize = 24;
 
-/// A querier's request for the nodes that a local top-k must contain. A source may send additional nodes.
+/// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
+/// additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Demand {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
@@ -26,20 +27,20 @@ pub struct Demand {
     pub floor: i64,
     /// Paths whose nodes must be sent unless their total is 0. The values in this list are ignored.
     pub listed: Option<Arc<LocalTopK>>,
-    /// If set, the conditions under which a source may send complete trees instead of a local top-k.
+    /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
     pub whole: Option<WholeTrees>,
 }
 
 impl Default for Demand {
-    /// Demands all nodes.
+    /// Creates a request for all nodes.
     fn default() -> Self {
         Self { heaviest: usize::MAX, floor: 0, listed: None, whole: None }
     }
 }
 
 impl Demand {
-    /// Creates the demand for the first round of a flame graph query. It requests twice as many nodes as are shown, so that the bounds of
-    /// similar sources add up to less than the smallest shown total.
+    /// Creates the first request that a flame graph query sends to the servers. It asks for twice as many nodes as are shown. If the
+    /// servers have similar trees, any omitted node is then too light to be shown, even when summed over all servers.
     pub fn first(max_nodes: usize) -> Self {
         Self { heaviest: max_nodes.saturating_mul(2), floor: i64::MAX, listed: None, whole: None }
     }
@@ -49,8 +50,8 @@ impl Demand {
         self.heaviest == usize::MAX
     }
 
-    /// Estimates the memory that the querier needs to merge a tree by name. The result is 0 unless all nodes are requested, because a top-k
-    /// query does not merge by name.
+    /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
+    /// requested, because a search for the heaviest nodes does not fully merge trees.
     pub(super) fn estimate_merge_bytes(&self, tree: &SourceTree) -> usize {
         if self.is_all() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
@@ -83,8 +84,8 @@ pub struct LocalTopKNode {
 }
 
 impl LocalTopK {
-    /// Builds a local top-k from data that another process sent, and fails with `internal` if it is malformed. `bound` is the largest total
-    /// that an omitted node may have.
+    /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed. `bound`
+    /// is the largest total that an omitted node may have.
     pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, bound: i64) -> Result<Self, StatusError> {
         let is_valid = |(at, node): (usize, &LocalTopKNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
@@ -108,7 +109,7 @@ impl LocalTopK {
         &self.nodes
     }
 
-    /// The largest total of a node that is left out, or 0 if the tree is whole.
+    /// Returns an upper bound for the total of any omitted node, or 0 if no node is omitted.
     pub fn bound(&self) -> i64 {
         self.bound
     }
@@ -118,9 +119,10 @@ impl LocalTopK {
         size_of_val(&self.nodes[..]) + self.names.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 
-    /// Builds a local top-k from the root and the expanded nodes `taken` of a lazy merge, with the values of the merge's first side.
-    /// `taken` must include the parent of each of its nodes. Nodes are stored depth first, so that the distance to a parent usually fits
-    /// into one byte.
+    /// Builds the list of heaviest nodes from the root and the nodes `taken` of a merge. If the merge is of a diff, it uses the values of
+    /// the first profile. `taken` must include the parent of each of its nodes.
+    ///
+    /// Nodes are stored depth first, so that the distance to a parent usually fits into one byte when they are encoded.
     pub(super) fn from_merge<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
         let mut is_taken = vec![false; merge.nodes.len()];
@@ -144,7 +146,7 @@ impl LocalTopK {
         top
     }
 
-    /// Builds a local top-k that has all nodes of a tree. The tree must not have negative values.
+    /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
     fn whole(tree: &SourceTree) -> Self {
         let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
@@ -182,7 +184,8 @@ impl LocalTopK {
         Self { names: (0..name_count).map(|name| tree.name(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
-    /// Converts the nodes to a source tree. For each node, `values` returns its self value and the total of its omitted children.
+    /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
+    /// of its omitted children.
     fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> SourceTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
@@ -197,20 +200,21 @@ impl From<&LocalTopK> for SourceTree {
     }
 }
 
-/// The form in which a tree set is sent to another process.
+/// A server's trees in the form in which they are sent to the querier: truncated to the heaviest nodes, or complete.
 #[derive(Clone, Debug)]
 pub enum PrunedTreeSet {
-    /// A local top-k with the requested nodes.
+    /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
     Top(LocalTopK),
-    /// The complete trees, which the demand accepts in place of a local top-k. Call tries that the querier already has need not be sent.
+    /// The complete, unmerged trees, because the querier's request allows them. The second field lists the call tries (the paths without
+    /// values) that the querier already has, and that need not be sent.
     Trees(Vec<SourceTree>, Arc<KnownTries>),
     /// One merged tree with all nodes, because the heaviest nodes could not be found from the root down.
     Whole(Tree),
 }
 
 impl TreeSet {
-    /// Reduces the tree set to the nodes that its demand requests. The set must contain only complete trees, as on ingesters and
-    /// store-gateways.
+    /// Reduces the trees to the nodes that the querier requested, for sending. All trees in the set must be complete, as they are on
+    /// ingesters and store-gateways.
     pub fn prune(self) -> PrunedTreeSet {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
@@ -230,9 +234,10 @@ impl TreeSet {
     }
 }
 
-/// Builds the local top-k for a demand. Returns `None` if the heaviest nodes cannot be found from the root down.
+/// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
 fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
-    // Send small trees in full. The size is capped, because a lazy merge over all nodes of larger trees would hit its node limit.
+    // Send all nodes if the trees are small. Cap what counts as small, because visiting all nodes of larger trees would exceed the limit on
+    // the number of merged nodes.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if SourceTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
@@ -252,7 +257,7 @@ fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> 
     }
 }
 
-/// Merges from the root down, and keeps the nodes that the demand requests, or all nodes if `takes_all` is set.
+/// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
 fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;

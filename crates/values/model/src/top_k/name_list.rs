@@ -9,7 +9,7 @@ pub(super) const MISSING: u32 = u32::MAX;
 /// The number of names that are sampled to compare two lists. The lists count as similar if most of the sampled names are in both.
 const PROBES: usize = 16;
 
-/// The names that the nodes of a call trie or a global top-k refer to.
+/// The function names of a tree, which its nodes refer to by id.
 #[derive(Debug)]
 pub(super) struct NameList {
     text: String,
@@ -22,15 +22,15 @@ pub(super) struct NameList {
     kinship: Mutex<Kinship>,
 }
 
-/// The cached result of matching a name list with a similar one. The partitions of a service have mostly the same names, so each list is
-/// matched with the first such list only once, instead of in every query.
+/// Caches which other name list has mostly the same names as this one. A service has mostly the same function names in all its blocks. Each
+/// list is therefore matched with a reference list only once, instead of in every query.
 #[derive(Clone, Debug, Default)]
 enum Kinship {
     #[default]
     Unknown,
     /// No similar list was found, so this list serves as the reference for later ones.
     First,
-    /// A similar list, and the id in that list of each name in this list.
+    /// The reference list that has mostly the same names, and a mapping from this list's name ids to the ids in that list.
     Matched(Weak<NameList>, Arc<[u32]>),
 }
 
@@ -92,8 +92,8 @@ impl NameList {
         if self.is_sorted { place } else { self.order.get_or_init(sort)[place as usize] }
     }
 
-    /// Finds a list in `firsts` that has mostly the same names as this one. Returns its position, and a mapping from this list's ids to its
-    /// ids.
+    /// Searches the reference lists `firsts` for one that has mostly the same names as this list. Returns its position in `firsts`, and a
+    /// mapping from this list's name ids to the ids in that list.
     pub(super) fn match_with(&self, firsts: &[&Arc<Self>]) -> Option<(usize, Arc<[u32]>)> {
         let mut kinship = self.kinship.lock().unwrap_or_else(PoisonError::into_inner);
         match &*kinship {
@@ -112,7 +112,7 @@ impl NameList {
         found
     }
 
-    /// Whether other lists can be matched with this one.
+    /// Whether this list is a reference list, to whose ids the names of similar lists can be mapped.
     pub(super) fn is_first(&self) -> bool {
         matches!(*self.kinship.lock().unwrap_or_else(PoisonError::into_inner), Kinship::First)
     }

@@ -1,7 +1,7 @@
-//! A set of node ids that can count the members before a given node in constant time (a rank query).
+//! A set of node ids that can count, in constant time, how many of its ids are smaller than a given one (a rank query).
 //!
-//! The set is a bitmap with running counts, small enough for the CPU cache. A member's rank serves as its index in a dense array of values,
-//! so no sorting or searching is needed, and no array needs an entry for every node.
+//! The set is a bitmap with running counts, small enough for the CPU cache. The rank of an id serves as its index in a dense array of
+//! values. So no sorting or searching is needed, and the array needs no entries for nodes outside the set.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub(super) struct NodeSet {
 #[derive(Clone, Copy, Debug, Default)]
 struct Word {
     bits: u32,
-    /// The number of members in the words before this one.
+    /// The number of set bits in all earlier words of the bitmap.
     before: u32,
 }
 
@@ -45,7 +45,7 @@ impl NodeSet {
         self.words[node as usize / 32].bits & 1 << (node % 32) != 0
     }
 
-    /// Lists the members in ascending order.
+    /// Lists the node ids in the set, in ascending order.
     #[inline]
     pub(super) fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         (0_u32..).zip(self.words.iter()).flat_map(|(at, word)| {
@@ -54,14 +54,14 @@ impl NodeSet {
         })
     }
 
-    /// Counts the members whose id is smaller than `node`.
+    /// Counts the ids in the set that are smaller than `node`.
     #[inline]
     pub(super) fn count_before(&self, node: u32) -> u32 {
         let Word { bits, before } = self.words[node as usize / 32];
         before + (bits & ((1 << (node % 32)) - 1)).count_ones()
     }
 
-    /// Returns the first member from `node` on, or `last` if that comes earlier.
+    /// Returns the smallest id in the set that is at least `node`, but never more than `last`.
     #[inline]
     pub(super) fn next_or(&self, mut node: u32, last: u32) -> u32 {
         while let Some(word) = self.words.get(node as usize / 32).filter(|_| node < last) {

@@ -1,15 +1,16 @@
-//! A priority queue of the nodes that have yet to be expanded, heaviest first.
+//! A priority queue of the tree nodes that the search has yet to visit, with the largest total (*weight*) first.
 //!
-//! No child is heavier than its parent, so the heaviest weight only falls. That allows a radix heap: a push costs no comparison, and the
-//! many light nodes that are never shown are never sorted.
+//! No child is heavier than its parent, so the largest weight in the queue never rises. That allows a radix heap: a push needs no
+//! comparisons, and the many light nodes that are never shown are never sorted.
 
 /// A radix heap of nodes with positive weights, which returns the heaviest node first.
 pub(super) struct Queue {
     /// An upper bound for the weights in the queue. A node that is pushed must not exceed it.
     top: i64,
-    /// The nodes as `(weight, node)`, with heavier nodes in earlier buckets. A weight with the same bit length as `top` is placed by the
-    /// highest bit in which the two differ. A lighter weight is placed by its bit length, so that it need not move while `top` is more than
-    /// twice as large.
+    /// The nodes as `(weight, node)`, with heavier nodes in earlier buckets.
+    ///
+    /// If a weight has the same bit length as `top`, its bucket is given by the highest bit in which the two differ. Otherwise its bucket
+    /// is given by its own bit length. A light node therefore stays in its bucket as long as `top` is more than twice as large.
     buckets: [Vec<(i64, u32)>; 2 * i64::BITS as usize],
 }
 
@@ -28,9 +29,10 @@ impl Queue {
         self.buckets[at as usize].push((weight, node));
     }
 
-    /// Removes and returns the heaviest node, if its weight is at least `weight_min`. Among equal weights it picks the newest node, whose
-    /// data is still in the CPU cache. On reaching a new weight, it first calls `announce` for all nodes of that weight, so that the caller
-    /// can prefetch them.
+    /// Removes and returns the heaviest node, if its weight is at least `weight_min`. Among equal weights it picks the node that was pushed
+    /// last, whose data is still in the CPU cache.
+    ///
+    /// When the largest weight changes, it first calls `announce` for all nodes of the new weight, so that the caller can prefetch them.
     pub(super) fn pop(&mut self, weight_min: i64, mut announce: impl FnMut(u32)) -> Option<(i64, u32)> {
         if self.buckets[0].is_empty() {
             let at = self.buckets.iter().position(|bucket| !bucket.is_empty())?;

@@ -13,7 +13,7 @@ pub(super) struct ShownNodes<const SIDES: usize> {
     names: Arc<NameList>,
 }
 
-/// A node with its exact values on each side of a comparison.
+/// A node with its exact self value and total. In a diff, it has both numbers for each of the two compared profiles.
 #[derive(Clone, Debug)]
 pub(super) struct ShownNode<const SIDES: usize> {
     /// The node's name id. It is ignored for the root.

@@ -1,4 +1,4 @@
-//! A fast path for the global top-k of a single complete tree, as in a query for one service in one block.
+//! A fast path that finds the heaviest nodes of a single complete tree, as in a query for one service in one block.
 //!
 //! A single tree needs no merging by name. A *run*, which is a chain of single children with the same total, can therefore be selected in
 //! one step. Runs are not sorted, but only grouped into *bands*, which are narrow ranges of totals. Only the last selected band is sorted,
@@ -11,19 +11,21 @@ use super::lazy_merge::nodes_max;
 use super::shown_nodes::{ShownNode, ShownNodes};
 use super::source_tree::Branch;
 
-/// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
+/// Nodes are bucketed by their total into *bands*. The range from one power of two to the next is divided into `2 ^ BAND_BITS` bands.
 const BAND_BITS: u32 = 4;
-/// The initial capacity of a band. There are hundreds of bands, so growing each from zero capacity would be slow.
+/// The initial capacity of each band (a bucket of nodes with similar totals). There are hundreds of bands, so growing each from zero
+/// capacity would be slow.
 const BAND_ROOM: usize = 64;
 
-/// A chain of consecutive nodes in the call trie. Each node except the last has exactly one child and no self value.
+/// A *run*: a chain of consecutive nodes that all have the same total. Each node except the last has exactly one child and no self value.
 #[derive(Clone, Copy)]
 struct Run {
     top: Branch,
     total: i64,
-    /// The number of nodes in the run. It is set when the run is selected.
+    /// The number of nodes in this chain. It is unset until the chain is selected as one of the heaviest.
     len: u32,
-    /// The index range of the runs below this run's last node. It is set when the run is selected.
+    /// The index range of the chains that start at the children of this chain's last node. It is unset until this chain is selected as one
+    /// of the heaviest.
     children: [u32; 2],
 }
 
@@ -33,8 +35,10 @@ impl Run {
     }
 }
 
-/// Returns the `max_nodes` heaviest nodes and their ties, with the tree's values on every side. Returns `None` if a child can be heavier
-/// than its parent, if there are too many nodes, or if two siblings have the same name.
+/// Returns the `max_nodes` heaviest nodes, and all that tie with the last one. If `SIDES` is 2, as in a diff, both profiles get the values
+/// of this tree.
+///
+/// Returns `None` if a child can be heavier than its parent, if there are too many nodes, or if two siblings have the same name.
 pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<ShownNodes<SIDES>> {
     if !tree.is_ordered() {
         return None;
@@ -43,15 +47,16 @@ pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> O
     copy_shown(tree, &runs, cut, count)
 }
 
-/// Selects runs until the `max_nodes` heaviest nodes are known. Returns the runs, the smallest total that is shown, and the number of nodes
-/// that reach that total.
+/// Selects runs (chains of nodes with the same total) until the `max_nodes` heaviest nodes are known. Returns the runs, the smallest total
+/// that is shown, and the number of nodes that reach that total.
 fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
     // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all runs.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
     runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
-    // `taken` holds the total and the length of each run in the current band. `count` includes the root, but `max_nodes` does not.
+    // `taken` holds the total and the length of each run (chain of nodes) in the current band (bucket of similar totals). `count` includes
+    // the root, but `max_nodes` does not.
     let mut taken = Vec::new();
     let mut count = 0;
     let wanted = max_nodes.saturating_add(1);
@@ -61,7 +66,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
         while !bands[band].is_empty() {
             wave.clear();
             std::mem::swap(&mut wave, &mut bands[band]);
-            // The runs are far apart in the call trie. Prefetching them together lets the CPU overlap the cache misses.
+            // These chains of nodes are far apart in memory. Prefetching them together lets the CPU overlap the cache misses.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for &at in &wave {
@@ -103,7 +108,8 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     Some((runs, 1, count))
 }
 
-/// Returns the band of a total, on a logarithmic scale. A larger total never has a lower band.
+/// Returns the index of the band (bucket of similar totals) for a total. The scale is logarithmic, and a larger total never has a lower
+/// index.
 fn band_of(total: i64) -> usize {
     let shift = (total | 1).ilog2().saturating_sub(BAND_BITS);
     ((shift << BAND_BITS) as usize) + (total >> shift) as usize

@@ -1,5 +1,8 @@
-//! The values of one source, such as a block's partition, attached to a call trie. A subtree is a range of ids, so its total is the
-//! difference of two prefix sums, and nothing is computed for the nodes that a query does not visit.
+//! The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
+//! of its nodes.
+//!
+//! A subtree is a range of node ids, so its total is the difference of two prefix sums. Nothing is computed for the nodes that a query does
+//! not visit.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -11,16 +14,18 @@ use crate::function_series::FunctionMatch;
 use crate::function_sums::FunctionSums;
 use crate::tree::{ROOT, Tree};
 
-/// A tree is sparse if at most one in this many nodes has a self value. The paths to those nodes are then likely a small part of the call
-/// trie.
+/// A tree counts as sparse if at most one in this many nodes of its call trie has a self value. Most paths of the trie are then probably
+/// unused.
 const SPARSE_SHARE: usize = 32;
-/// If a query names at most one in this many of a tree's functions, each name is found by binary search instead of a full scan.
+/// Chooses how to find the functions that a query lists by name. If they are at most one in this many of the tree's functions, each is
+/// found by binary search. Otherwise all names are scanned.
 const SEARCHED_SHARE: usize = 8;
 
 /// The self value and the total of each name id.
 type SumsByName = Box<[[i64; 2]]>;
 
-/// The tree of one source: a call trie with self values on some of its nodes. Cheap to clone.
+/// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
+/// of its nodes. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SourceTree {
     trie: Arc<CallTrie>,
@@ -28,9 +33,10 @@ pub struct SourceTree {
     is_shared: bool,
     /// The nodes that have a self value. Despite the name, they can have children.
     leaves: NodeSet,
-    /// The sum of the values before each leaf, followed by the sum of all.
+    /// Prefix sums of the self values: entry `i` is the sum over the first `i` nodes in `leaves`. The last entry is the sum of all values.
     sums: Arc<[i64]>,
-    /// For each leaf of a local top-k, the part of its value that belongs to children that were left out. Empty for a whole tree.
+    /// Used if the tree has only a server's heaviest nodes. For each node in `leaves`, it holds the part of the value that belongs to
+    /// omitted children. Empty for a complete tree.
     rests: Vec<i64>,
     /// An upper bound for the total of any omitted node. It is 0 for a complete tree.
     bound: i64,
@@ -38,11 +44,11 @@ pub struct SourceTree {
     is_ordered: bool,
     /// The self value and the total of each function. They are computed on first use and shared by all clones.
     functions: Arc<OnceLock<SumsByName>>,
-    /// The cache entry that accounts for the call trie's memory. Holding it prevents the cache from evicting the entry.
+    /// The cache entry to which the memory of the call trie is charged. Holding it prevents the cache from evicting the entry.
     keeper: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// A node, with the index range of the leaves (nodes with a self value) in its subtree.
+/// A node of the call trie, with the range of entries in `leaves` (the nodes that have a self value) that are in its subtree.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Branch {
     place: Place,
@@ -81,7 +87,8 @@ impl SourceTree {
 
     fn with_leaves(trie: Arc<CallTrie>, leaves: NodeSet, self_values: &[i64]) -> Self {
         let mut sum = 0_i64;
-        // This number becomes negative as soon as any value or running sum is negative.
+        // All values and running sums are combined into `signs` with bitwise OR. It therefore becomes negative as soon as any of them is
+        // negative.
         let mut signs = 0_i64;
         let running_sums = self_values.iter().map(|value| {
             sum = sum.wrapping_add(*value);
@@ -102,19 +109,21 @@ impl SourceTree {
         }
     }
 
-    /// Attaches the cache entry that accounts for the tree's call trie, so that the trie does not count towards the query's memory.
+    /// Attaches the cache entry to which the memory of the tree's call trie is charged. The trie then does not count towards the query's
+    /// memory.
     #[must_use]
-    pub fn with_cache_entry(self, keeper: Arc<dyn Any + Send + Sync>) -> Self {
-        Self { keeper: Some(keeper), ..self }
+    pub fn with_cache_entry(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
+        Self { keeper: Some(cache_entry), ..self }
     }
 
-    /// Releases the tree's cache entry. Call this before the tree is stored in another cache entry.
+    /// Drops the tree's reference to the cache entry that holds its call trie. Call this before the tree is stored in another cache entry.
     pub(super) fn release_keeper(&mut self) {
         self.keeper = None;
     }
 
-    /// Like [`from_values`](Self::from_values), for a source without a call trie. The source has `count` nodes, numbered with the root as 0
-    /// and parents first. `describe` returns a node's parent and name id.
+    /// Like [`from_values`](Self::from_values), but also builds the call trie, from a tree in another representation. That tree has `count`
+    /// nodes, numbered with the root as 0 and parents first. `describe` returns a node's parent and name id, and `text` returns the name
+    /// for an id.
     pub fn new<'a>(
         mut values: Vec<(u32, i64)>,
         count: usize,
@@ -125,8 +134,8 @@ impl SourceTree {
         Self { is_shared: false, ..Self::from_values(Arc::new(trie), values) }
     }
 
-    /// Builds the tree of a local top-k. `values` holds `(node, [self value, total of omitted children])` for each node where either is not
-    /// 0.
+    /// Builds a tree that has only a server's heaviest nodes. `bound` is the largest total that an omitted node may have. `values` holds
+    /// `(node, [self value, total of omitted children])` for each node where either is not 0.
     pub(super) fn with_bound(trie: CallTrie, mut values: Vec<(u32, [i64; 2])>, bound: i64) -> Self {
         values.sort_unstable_by_key(|(node, _)| *node);
         let rests = values.iter().map(|(_, [_, rest])| *rest).collect();
@@ -139,7 +148,7 @@ impl SourceTree {
         self.trie.node_count() - 1
     }
 
-    /// Whether the trees together have at most `limit` nodes with a value at or below them.
+    /// Whether the trees together have at most `limit` nodes. A node counts only if it or one of its descendants has a value.
     pub(super) fn have_at_most(trees: &[Self], limit: usize) -> bool {
         let sum = |count: fn(&Self) -> usize| trees.iter().map(count).sum::<usize>();
         sum(Self::len) <= limit
@@ -152,7 +161,8 @@ impl SourceTree {
         self.leaves.len()
     }
 
-    /// Lists the lengths of all runs, which are chains of nodes with the same total. The first run includes the root.
+    /// Divides the tree into runs (chains of nodes with the same total), and lists the number of nodes in each. The first run includes the
+    /// root.
     fn run_lens(&self) -> impl Iterator<Item = usize> + '_ {
         let mut open = vec![self.root()];
         std::iter::from_fn(move || {
@@ -168,7 +178,8 @@ impl SourceTree {
         self.leaves.len() == 0 && self.bound == 0
     }
 
-    /// Returns the tree's memory, excluding its call trie if a cache accounts for that.
+    /// Returns the bytes of memory that are charged to the query for this tree. They exclude the call trie if its memory is charged to a
+    /// cache.
     pub(super) fn own_bytes(&self) -> usize {
         self.value_bytes() + if self.keeper.is_some() { 0 } else { self.trie.memory_bytes() }
     }
@@ -197,7 +208,8 @@ impl SourceTree {
         self.is_shared
     }
 
-    /// Lists the nodes that have a self value, in ascending order. In a local top-k, the values include what was left out.
+    /// Lists `(node, self value)` for the nodes that have a self value, in ascending order. If the tree has only a server's heaviest nodes,
+    /// each value includes the totals of the node's omitted children.
     pub fn values(&self) -> impl Iterator<Item = (u32, i64)> + '_ {
         self.nodes_with_values().zip(self.self_values())
     }
@@ -219,7 +231,8 @@ impl SourceTree {
         self.total(self.root())
     }
 
-    /// Lists the self value and the total of each selected function. Only the first call walks the tree.
+    /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
+    /// reuse them.
     pub fn function_sums(&self, functions: &FunctionMatch) -> FunctionSums {
         let names = self.trie.names();
         let sums_of = |name: u32| self.functions.get_or_init(|| self.fold_functions())[name as usize];
@@ -244,13 +257,14 @@ impl SourceTree {
         Branch { place: self.trie.root(), first: 0, end: self.leaves.len() as u32 }
     }
 
-    /// Prefetches a node's entry in the call trie's fork table into the CPU cache.
+    /// Prefetches a node's entry in the call trie's table of forks (nodes with several children) into the CPU cache.
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
         std::hint::black_box(self.trie.next_fork(branch.place));
     }
 
-    /// Prefetches the rest of a node's run and the children below the run. It is fast only after [`touch`](Self::touch).
+    /// Prefetches the chain of single children below a node, and the children at the end of that chain. Call [`touch`](Self::touch) first,
+    /// or this call itself waits for memory.
     #[inline]
     pub(super) fn touch_run(&self, branch: Branch) {
         self.trie.touch_run(branch.place);
@@ -276,14 +290,15 @@ impl SourceTree {
         self.leaves.contains(branch.place.node)
     }
 
-    /// Counts the nodes from this one down to the first that is a fork or has a self value. They all have the same total.
+    /// Counts the nodes from this one down to the first that has several children or a self value. They all have the same total.
     #[inline]
     pub(super) fn run_len(&self, branch: Branch) -> u32 {
         let last = if branch.first < branch.end { self.trie.next_fork(branch.place) } else { branch.place.node };
         self.leaves.next_or(branch.place.node, last) - branch.place.node + 1
     }
 
-    /// Returns the node that is `steps` levels below this one in the same run.
+    /// Returns the node that is `steps` levels below this one. Both must be in the same run, which is a chain of single children with the
+    /// same total.
     #[inline]
     pub(super) fn skip(&self, branch: Branch, steps: u32) -> Branch {
         Branch { place: self.trie.skip(branch.place, steps), ..branch }
@@ -320,7 +335,7 @@ impl SourceTree {
         })
     }
 
-    /// Multiplies all values by a positive number. After an overflow, the tree is no longer ordered.
+    /// Multiplies all values by a positive number. If that overflows, the tree records that a child's total may now exceed its parent's.
     pub(super) fn multiply(&mut self, factor: i64) {
         self.functions = Arc::default();
         for value in Arc::make_mut(&mut self.sums).iter_mut().chain(&mut self.rests).chain([&mut self.bound]) {
@@ -336,7 +351,7 @@ impl SourceTree {
         }
     }
 
-    /// Returns the same tree on a call trie that has only its own paths.
+    /// Returns a copy of the tree with a new call trie, which has only the paths that lead to this tree's values.
     pub(super) fn copy_paths(&self) -> Self {
         let mut links = vec![(0, 0)];
         let mut values = Vec::with_capacity(self.leaves.len());
@@ -347,7 +362,7 @@ impl SourceTree {
         Self::new(values, links.len(), |node| links[node as usize], |name| self.trie.text(name))
     }
 
-    /// Merges this tree into `tree` by function name. This tree must be complete, not a local top-k.
+    /// Merges this tree into `tree` by function name. This tree must be complete, not truncated to a server's heaviest nodes.
     pub fn merge_into(&self, tree: &mut Tree) {
         let mut names = vec![None; self.trie.name_count()];
         let mut current = ROOT;

@@ -1,5 +1,5 @@
-//! Sends complete trees between processes as values on call tries. The querier caches the call tries, so each is sent only once
-//! (docs/design/queries.md#between-processes).
+//! Sends complete trees between processes. Each tree is sent as a call trie (its paths) and a list of values. The querier caches the call
+//! tries, so each is sent only once (docs/design/queries.md#between-processes).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,37 +7,43 @@ use std::sync::Arc;
 use super::{CallTrie, SourceTree, TrieId};
 use crate::tree::Tree;
 
-/// Maximum number of values that a member sends as complete trees. Sending this many costs about as much as three rounds of local top-k, so
-/// the cost of a query does not jump at this threshold.
+/// Maximum number of node values that a server sends as complete trees. Above it, the server sends only its heaviest nodes, which can take
+/// several rounds of requests. Sending this many values costs about as much as three such rounds, so the cost of a query does not jump at
+/// this threshold.
 const VALUES_MAX: usize = 2 << 20;
-/// Upper bounds for the encoded size of one value, and for the overhead of one tree besides its values and its call trie.
+/// An upper bound for the encoded size of one node value.
 const VALUE_BYTES: usize = 16;
+/// An upper bound for the overhead of sending one tree, excluding its values and its call trie.
 const TREE_BYTES: usize = 64;
-/// If the querier does not have a call trie, and at most one in this many of its nodes has a value, only the paths to those nodes are sent.
+/// A tree counts as sparse if at most one in this many nodes of its call trie has a value. If the querier does not have the trie of a
+/// sparse tree, only the paths to those nodes are sent.
 const SPARSE_SHARE: usize = 256;
 /// Minimum number of nodes for a call trie to be cached. Resending a smaller one is about as fast as looking it up.
 const KEPT_NODES_MIN: usize = 2000;
-/// Minimum size that a call trie is charged in the querier's cache. Each query lists the ids of all cached tries, so their number must stay
-/// small.
+/// In the querier's cache, each call trie counts as at least this many bytes. That keeps the number of cached tries small, which matters
+/// because each query sends the ids of all of them.
 const KEPT_BYTES_MIN: usize = 256 << 10;
 
 impl CallTrie {
-    /// Returns the size that the call trie is charged in a querier's cache, or `None` if it is too small to be cached.
+    /// Returns the number of bytes that this call trie counts against the size limit of a querier's cache, or `None` if it is too small to
+    /// be cached.
     pub fn cache_charge_bytes(&self) -> Option<usize> {
         (self.node_count() >= KEPT_NODES_MIN).then(|| self.memory_bytes().max(KEPT_BYTES_MIN))
     }
 }
 
-/// The conditions under which a querier accepts complete trees in place of a local top-k.
+/// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WholeTrees {
-    /// The maximum memory of the trees of one answer. Known call tries count too, because the querier must keep them all.
+    /// The maximum bytes of memory for the trees of one response. Call tries that the querier has cached count too, because it must keep
+    /// them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
     pub known: Arc<KnownTries>,
 }
 
-/// The call tries that a querier keeps in memory until its query ends. On other cluster members, the set holds only their ids.
+/// The call tries (tree paths without values) that a querier has cached, so that other servers need not send them again. On the querier,
+/// the set keeps them in memory until the query ends. On the other servers, it holds only their ids.
 #[derive(Default)]
 pub struct KnownTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
@@ -47,7 +53,7 @@ impl KnownTries {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
     }
 
-    /// Creates the set on a member that answers the query, which receives only the ids.
+    /// Creates the set on a server that answers the query. That server receives only the ids of the call tries that the querier has.
     pub fn from_ids(ids: impl IntoIterator<Item = TrieId>) -> Self {
         Self(ids.into_iter().map(|id| (id, None)).collect())
     }
@@ -57,8 +63,8 @@ impl KnownTries {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has this call trie. A trie whose id was never computed has never been sent by this process, so it counts as
-    /// unknown.
+    /// Whether the querier has this call trie. If this process has never computed the trie's id, it has never sent the trie, so the result
+    /// is false.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }
@@ -84,8 +90,8 @@ impl std::fmt::Debug for KnownTries {
 }
 
 impl WholeTrees {
-    /// Returns the trees to send in place of a local top-k, or `None` if they are too large. The decision uses only their sizes and visits
-    /// no nodes. `merge_bytes` is the memory that the querier needs to merge them.
+    /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
+    /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     pub(super) fn choose(&self, trees: &[SourceTree], merge_bytes: usize, wants_all: bool) -> Option<Vec<SourceTree>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
@@ -102,8 +108,8 @@ impl WholeTrees {
         wants_all.then(|| Vec::from_iter(merge(trees, usize::MAX)))
     }
 
-    /// Returns the form of a tree to send. It normally keeps its shared call trie, which the querier can reuse for later queries. A tree
-    /// that uses very little of an uncached trie gets a copy of only its own paths.
+    /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later
+    /// queries. If the tree uses very little of the trie and the querier lacks it, only the used paths are sent.
     fn prepare(&self, tree: &SourceTree) -> SourceTree {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }

@@ -1,5 +1,5 @@
-//! The bars that are drawn below a node: its children by name, and one for all that were truncated
-//! (docs/compatibility/query.md#limit-on-nodes).
+//! Lists the bars that a flame graph draws below a node. Each remaining child gets a bar, in name order, and one more bar sums up the
+//! truncated children (docs/compatibility/query.md#limit-on-nodes).
 
 use super::ROOT;
 
@@ -14,15 +14,16 @@ pub(crate) struct Label<'a> {
 }
 
 impl Label<'_> {
-    /// The label of the virtual root.
+    /// The name and id of the virtual root.
     pub(crate) const ROOT: Self = Self { id: 0, text: "" };
-    /// The label of the node that sums up truncated siblings.
+    /// The name and id of the node `other`, which sums up truncated siblings.
     pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
-    /// The label id of a tree's first name. Smaller ids are reserved for the root and for `other`.
+    /// The id of the first real function name. Smaller ids are reserved for the root and for `other`.
     pub(crate) const FIRST_NAME: u32 = 2;
 }
 
-/// The nodes of a tree that survive truncation. If a total exceeds the self value and the totals of the children, the rest was truncated.
+/// A truncated tree that can be drawn as a flame graph. A node's total may exceed its self value plus the totals of its children. The
+/// difference belongs to children that were truncated.
 pub(crate) trait Drawable<'a> {
     /// The id of the [`Label`] of a node other than the root.
     fn label_id(&self, node: u32) -> u32;
@@ -71,8 +72,8 @@ impl Bar {
         self.node.map_or(OTHER.as_bytes(), |node| if node == ROOT { &[] } else { tree.bytes(node) })
     }
 
-    /// Calls `draw` for the bars below this one, from left to right. A real function named `other` comes last and absorbs the total of the
-    /// truncated siblings.
+    /// Calls `draw` for the bars below this one, from left to right. If the program has a real function named `other`, its bar comes last
+    /// and also includes the total of its truncated siblings.
     #[inline]
     pub(crate) fn for_each_child<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
         let Some(parent) = self.node else { return };

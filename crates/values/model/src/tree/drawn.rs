@@ -6,12 +6,13 @@ use super::{ROOT, Tree};
 
 const NOT_DRAWN: u32 = u32::MAX;
 
-/// The nodes that are drawn. Each has a slot, numbered in the tree's order from 0 for the root.
+/// The nodes that remain after truncation. Each has a *slot*, which is its position among the remaining nodes in the tree's order. The root
+/// has slot 0.
 #[derive(Debug)]
 pub(crate) struct DrawnNodes {
-    /// The slot of each node of the tree, or `NOT_DRAWN`.
+    /// For each node of the tree, its slot (its position among the drawn nodes), or `NOT_DRAWN`.
     slots: Vec<u32>,
-    /// The start offset of each slot's children in `runs`, followed by the end of the last.
+    /// For each drawn node, the offset in `runs` at which its children start. One more entry marks the end of the last node's children.
     starts: Vec<u32>,
     /// The tree indexes of all drawn children, grouped by parent.
     runs: Vec<u32>,
@@ -53,7 +54,7 @@ impl DrawnNodes {
         self.runs.len() + 1
     }
 
-    /// The slot of a drawn node.
+    /// Returns the slot of a drawn node, which is its position among all drawn nodes.
     pub(crate) fn slot(&self, node: u32) -> usize {
         self.slots[node as usize] as usize
     }
@@ -64,7 +65,8 @@ impl DrawnNodes {
         &self.runs[self.starts[slot] as usize..self.starts[slot + 1] as usize]
     }
 
-    /// For each slot, the part of the node's total that is neither its self value nor in a drawn child.
+    /// Returns the total of the truncated children of each drawn node. That is the node's total, minus its self value and the totals of its
+    /// drawn children.
     pub(crate) fn cuts(&self, value: impl Fn(usize) -> i64, totals: &[i64]) -> Vec<i64> {
         let mut cuts = vec![0_i64; self.len()];
         for node in std::iter::once(ROOT).chain(self.runs.iter().copied()) {

@@ -15,7 +15,7 @@ pub(super) struct NameInterner {
 }
 
 impl NameInterner {
-    /// Appends a name that [`intern`](Self::intern) will not find, and returns its id.
+    /// Appends a name without adding it to the hash index, and returns its id. [`intern`](Self::intern) will not find this name.
     pub(super) fn push_unindexed(&mut self, name: &str) -> u32 {
         self.text.push_str(name);
         self.ends.push(self.text.len());

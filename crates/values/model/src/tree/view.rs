@@ -1,4 +1,5 @@
-//! A tree prepared for rendering: sorted, and truncated by the threshold rule (docs/compatibility/query.md#limit-on-nodes).
+//! A tree that is prepared for rendering. Its children are sorted, and nodes whose total is below a threshold are truncated
+//! (docs/compatibility/query.md#limit-on-nodes).
 
 use std::ops::Range;
 
@@ -39,7 +40,8 @@ impl<'a> Drawable<'a> for Truncation<'a> {
 pub struct ViewNode<'a> {
     /// The function's name. Empty for the virtual root.
     pub name: &'a str,
-    /// The self value. For a real function named `other`, it includes the truncated siblings.
+    /// The node's self value. If the program has a real function named `other`, that node's value also includes the totals of its truncated
+    /// siblings.
     pub value: i64,
     /// The self value plus all descendants. It is 0 only for the virtual root of an empty tree.
     pub total: i64,

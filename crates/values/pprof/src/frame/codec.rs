@@ -1,4 +1,5 @@
-//! The binary encoding of a frame, as sent to ingesters and stored in the write-ahead log. This layer adds no compression and no checksum.
+//! The binary encoding of a profile frame (one normalised profile of one service), as sent to ingesters and stored in the write-ahead log.
+//! This layer adds no compression and no checksum.
 //!
 //! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`Frame`]. Numbers
 //! are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
@@ -15,10 +16,10 @@ use crate::reader::Reader;
 
 pub(super) const VERSION: u8 = 1;
 
-/// Why bytes could not be decoded as a frame.
+/// Why bytes could not be decoded as a profile frame, the form in which a profile is sent to an ingester.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The bytes were written by a newer release, or are not a frame at all.
+    /// The bytes were written by a newer release, or are not a profile frame at all.
     #[error(
         "profile frame has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
         VERSION
@@ -28,7 +29,7 @@ pub enum FrameError {
         found: u8,
     },
     /// The bytes are truncated or inconsistent.
-    #[error("frame is damaged: {0}")]
+    #[error("an encoded profile frame (a profile as sent to an ingester) is damaged: {0}")]
     Damaged(&'static str),
 }
 
@@ -38,23 +39,23 @@ impl HasErrorCode for FrameError {
     }
 }
 
-/// The leading fields of an encoded frame, which can be read without decoding the rest.
+/// The leading fields of an encoded profile frame, which can be read without decoding its samples and symbols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrameHeader<'a> {
     /// Id of the profile.
     pub id: ProfileId,
-    /// The service name, which is the partition key.
+    /// The service name, by which stored data is partitioned.
     pub service_name: &'a str,
     /// Time of the profile in nanoseconds.
     pub time_ns: i64,
 }
 
 impl Frame {
-    /// Decodes a frame that [`encode`](Self::encode) wrote. Checks that every index is in range,
-    /// but not that the stacks are distinct.
+    /// Decodes a profile frame that [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are
+    /// distinct.
     ///
     /// # Errors
-    /// If the version is unknown or the bytes are damaged.
+    /// If the format version is unknown or the bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let mut input = Input::new(bytes);
         let frame = Self::decode_all(&mut input).map_err(|what| input.error(what))?;

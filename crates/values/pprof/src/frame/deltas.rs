@@ -1,4 +1,4 @@
-//! Delta encoding of the location indexes of all stacks, which make up most of a heap profile's frame.
+//! Delta encoding of the location indexes of all stacks. These indexes make up most of an encoded heap profile.
 //!
 //! Nearly all deltas take one or two bytes, in no predictable pattern. A branch per delta would often be mispredicted, so they are
 //! processed in batches.
@@ -54,7 +54,8 @@ fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32
     let mut len = 0;
     for pairs in pairs.as_chunks::<8>().0 {
         let pairs = u16x8::from_slice(simd, pairs);
-        // Keep the first byte of each pair, and the second unless it is 0.
+        // Each delta was written as two bytes. Keep the first byte, and keep the second only if it is not 0, so that small deltas become
+        // one-byte varints.
         let kept = (pairs | 1).to_bytes().simd_ne(0);
         pairs.to_bytes().compress(kept).store_slice(&mut bytes[len..len + 16]);
         len += kept.to_bitmask().count_ones() as usize;

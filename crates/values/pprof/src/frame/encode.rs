@@ -1,4 +1,4 @@
-//! Encodes a frame. `codec` describes the layout and decodes it.
+//! Encodes a profile frame, the form in which a profile is sent to an ingester. The module `codec` describes the layout and decodes it.
 
 use fearless_simd::Level;
 use flamelake_model::varint::VarintWriter;
@@ -7,7 +7,7 @@ use super::codec::VERSION;
 use super::{Frame, Function, Mapping, ValueType, deltas};
 
 impl Frame {
-    /// Appends the encoded frame to `out`.
+    /// Appends the binary encoding of this profile frame to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(self.bytes_estimate());
         out.push(VERSION);

@@ -1,4 +1,5 @@
-//! The string table of a frame under construction. Validating UTF-8 once for the whole table is several times faster than once per string.
+//! The string table of a profile frame while it is being built. UTF-8 is validated once at the end, which is several times faster than
+//! validating each string.
 
 use super::{StringRef, StringTable};
 

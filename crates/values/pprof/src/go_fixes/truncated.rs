@@ -1,7 +1,8 @@
-//! Completes stacks that the Go runtime truncated at the root, using other stacks of the same profile.
+//! Completes stacks that the Go runtime truncated at the root, using other stacks of the same profile. The rule is in
+//! docs/compatibility/ingest.md#go-profiles.
 //!
-//! This implements the rule in docs/compatibility/ingest.md#go-profiles. If the 16 outermost locations of a stack also occur in another
-//! stack, a few positions before its root, then the locations from there to that root are the missing ones.
+//! Take the 16 outermost locations of a truncated stack. If the same sequence occurs in another stack, a few positions away from its root,
+//! that stack shows the missing callers. The locations between the sequence and that root are added to the truncated stack.
 
 use std::ops::Range;
 
@@ -10,11 +11,11 @@ use crate::list_interner::ListInterner;
 use crate::scan::{RawProfile, RawSample};
 use crate::texts::StringBuffers;
 
-/// Stacks whose outermost `WINDOW` locations are equal form one group.
+/// The number of outermost locations by which stacks are grouped. Stacks that agree in these locations are completed in the same way.
 const WINDOW: usize = 24;
 /// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// Maximum number of locations between a matching sequence (a key) and the root of its stack.
+/// Maximum distance, in locations, between the root of a stack and the sequence that matches the outermost locations of a truncated stack.
 const SHIFT_MAX: usize = WINDOW - KEY;
 /// Maximum number of other stacks that are chained together to complete one stack.
 const LINKS_MAX: usize = 56;
@@ -34,12 +35,13 @@ fn is_candidate(profile: &RawProfile, texts: StringBuffers<'_>) -> bool {
         let kinds = profile.sample_types.iter().filter_map(|t| profile.strings.get(usize::try_from(t.kind).ok()?));
         kinds.map(|span| texts.get(*span)).any(|kind| wanted.contains(&kind))
     };
-    // Go truncates stacks at depth 32 in heap profiles and 64 in CPU profiles. The lower bounds allow for frames that were dropped later.
+    // Go truncates stacks at depth 32 in heap profiles and 64 in CPU profiles. Accept slightly smaller depths too, because frames may have
+    // been dropped after the truncation.
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// The source of the missing part of a truncated stack: the `shift` outermost locations of the
-/// stacks in `group`.
+/// Says where the missing callers of a truncated stack are found. They are the `shift` outermost locations of the stacks in the group with
+/// the index `group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,
@@ -52,9 +54,10 @@ type Key = [u32; KEY];
 
 /// The stacks of a profile, grouped by their outermost [`WINDOW`] locations.
 struct Windows<'a> {
-    /// The window of each group, in order of first appearance.
+    /// For each group of stacks, the outermost locations that all its stacks share. Groups are in order of first appearance.
     windows: Vec<&'a Window>,
-    /// Group of each sample, or [`ABSENT`].
+    /// For each sample, the index of the group of stacks with the same outermost locations. [`ABSENT`] if its stack is too short to be
+    /// grouped.
     of_sample: Vec<u32>,
 }
 
@@ -77,17 +80,18 @@ impl<'a> Windows<'a> {
         Self { windows, of_sample }
     }
 
-    /// Whether `a` takes precedence over `b` as the owner of a key. The larger shift wins. Ties are broken by comparing the windows from
-    /// the root.
+    /// Whether `a` is preferred over `b` when both could supply the missing callers of a stack. The one that supplies more callers (the
+    /// larger `shift`) wins. In a tie, their locations are compared, starting at the root.
     fn is_before(&self, a: Owner, b: Owner) -> bool {
         let from_root = |owner: Owner| self.windows[owner.group as usize].iter().rev();
         a.shift > b.shift || (a.shift == b.shift && from_root(a).lt(from_root(b)))
     }
 
-    /// For each group, finds the group that continues its outermost [`KEY`] locations towards the
-    /// root. `None` if the group is not truncated.
+    /// For each group of stacks, finds another group that contains its outermost [`KEY`] locations and has further callers above them. The
+    /// entry is `None` if there is no such group, so the stacks are treated as complete.
     fn owners(&self) -> Vec<Option<Owner>> {
-        // Only keys at root ends are looked up. Each distinct key gets one entry, identified by the first group that ends in it.
+        // Only the outermost `KEY` locations of a group are ever searched for. Give each distinct such sequence one entry, identified by
+        // the first group that has it.
         let mut wanted = ListInterner::new(self.windows.len());
         let ends_in = |end| move |group: u32| key(self.windows[group as usize], 0) == end;
         let groups = || (0u32..).zip(&self.windows);
@@ -110,7 +114,8 @@ impl<'a> Windows<'a> {
     fn into_missing(self) -> MissingRoots {
         let owners = self.owners();
         let mut locations = Vec::new();
-        // For each group, the last group whose chain visited it. This detects cycles without clearing the array between chains.
+        // Completing one group can lead through a chain of other groups. For each group, record which group was being completed when it was
+        // last visited. This detects cycles without clearing the array for each chain.
         let mut visited_by = vec![usize::MAX; owners.len()];
         let follow = |group: usize| {
             let start = locations.len();
@@ -128,16 +133,17 @@ impl<'a> Windows<'a> {
     }
 }
 
-/// The key that ends `shift` locations before the root.
+/// Returns the sequence of `KEY` locations that is `shift` locations away from the root of the stack.
 fn key(window: &Window, shift: usize) -> &Key {
     window[..WINDOW - shift].last_chunk().expect("a shift leaves room for a key")
 }
 
-/// The missing locations of each group, from the point of truncation towards the root.
+/// For each group of truncated stacks, the locations of its missing callers, ordered from the point of truncation towards the root.
 struct MissingRoots {
     locations: Vec<u32>,
     of_group: Vec<Range<usize>>,
-    /// Group of each sample, or [`ABSENT`].
+    /// For each sample, the index of the group of stacks with the same outermost locations. [`ABSENT`] if its stack is too short to be
+    /// grouped.
     of_sample: Vec<u32>,
 }
 

@@ -1,4 +1,5 @@
-//! Writes frames. Each frame gets only the symbols that its service's samples use, renumbered in order of first use.
+//! Writes profile frames, the per-service units that are sent to ingesters. Each gets only the symbols that its service's samples use,
+//! renumbered in order of first use.
 
 use std::collections::BTreeMap;
 
@@ -20,36 +21,38 @@ use crate::texts::StringBuffers;
 /// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
-/// Maximum total size of the demangled names in a frame. Further names stay mangled.
+/// Maximum total size of the demangled names in one profile frame (one service's part of a profile). Further names stay mangled.
 const DEMANGLED_BYTES_MAX: usize = 16 << 20;
 
-/// Initial capacity for the label names and values of a frame.
+/// The initial capacity of the map that interns label names and values.
 const LABEL_STRINGS: usize = 56;
 
-/// Maps the profile's indexes to those of the frame being written. The maps are reused between frames.
+/// Writes profile frames (one per service), and maps the symbol indexes of the input profile to those of the output. The maps are reused
+/// from one profile frame to the next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FrameWriter {
-    /// The string table of the current frame.
+    /// The string table of the profile frame that is being written.
     texts: UncheckedStrings,
     strings: Vec<u32>,
     /// Caches demangled names by the string index of the mangled name.
     demangled: HashMap<i64, StringRef, foldhash::fast::RandomState>,
     demangled_bytes: usize,
-    /// Two entries per mapping: one as sent, and one for its locations without functions.
+    /// The output index of each input mapping. It has two entries, because locations that lack functions use a separate copy.
     mappings: Vec<u32>,
-    /// The rebased address range of each symbolised mapping that has been written.
+    /// For each written mapping whose locations have functions, the translation of its addresses to a range that is the same in every
+    /// process.
     rebases: Vec<Option<Rebase>>,
     functions: Vec<u32>,
     locations: Vec<u32>,
-    /// The inverse of `locations`: the profile's index for each location of the frame. It has one
-    /// spare entry for [`translate`].
+    /// The inverse of `locations`: for each output location, its index in the input profile. It has one spare entry at the end, which
+    /// [`translate`] may overwrite.
     first_used: Vec<u32>,
     stacks: Vec<u32>,
     /// Sample indexes, sorted by series.
     order: Vec<u32>,
 }
 
-/// The normalised profile that frames are written from.
+/// The normalised input profile, from which one profile frame per service is written.
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) profile: &'a RawProfile,
@@ -67,9 +70,9 @@ impl<'a> Source<'a> {
 
 /// How a service's samples are arranged in `FrameWriter::order`.
 struct SampleOrder {
-    /// The start offset of each series, followed by the end of the last.
+    /// For each series, the offset of its first sample in the order. One more entry marks the end of the last series.
     starts: Vec<usize>,
-    /// Number of label sets in each series.
+    /// For each series, the number of distinct sets of sample labels that were combined into it.
     sets: Vec<u32>,
 }
 
@@ -90,7 +93,7 @@ impl IdColumns {
 }
 
 impl FrameWriter {
-    /// Writes one frame per service, sorted by service name.
+    /// Writes one profile frame (the unit that is sent to an ingester) per service, sorted by service name.
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
@@ -214,8 +217,8 @@ impl FrameWriter {
         SampleOrder { starts, sets }
     }
 
-    /// Writes the samples of one series, merging those with equal stack, span and trace. Such duplicates can exist only if the series
-    /// combines several label sets (`has_sets`).
+    /// Writes the samples of one series, merging those with the same stack, span id and trace id. Such duplicates can exist only if
+    /// `has_sets` is true, which means that several sets of sample labels were combined into this series.
     #[inline(never)]
     fn samples(
         &mut self,
@@ -256,8 +259,8 @@ impl FrameWriter {
         Ok(())
     }
 
-    /// Translates `stack_locations[start..]` to the frame's location indexes, and writes the
-    /// locations that are new to the frame in order of first use.
+    /// Translates `stack_locations[start..]` from the location indexes of the input profile to those of the output. Locations that the
+    /// output does not have yet are written in order of first use.
     #[inline(never)]
     fn renumber(&mut self, source: &Source<'_>, start: usize, frame: &mut Frame) -> Result<(), DecodeError> {
         let written = frame.locations.len();
@@ -265,7 +268,8 @@ impl FrameWriter {
         (written..used).try_for_each(|new| self.location(source, self.first_used[new] as usize, frame))
     }
 
-    /// Returns the frame's index of a stack. A new stack keeps the profile's location indexes until [`renumber`](Self::renumber) runs.
+    /// Returns the output index of a stack, and writes the stack if it is new. A new stack holds the input profile's location indexes until
+    /// [`renumber`](Self::renumber) translates them.
     fn stack(&mut self, source: &Source<'_>, stack: u32, frame: &mut Frame) -> Result<u32, DecodeError> {
         let known = self.stacks[stack as usize];
         if known != ABSENT {
@@ -301,8 +305,8 @@ impl FrameWriter {
         let is_named = lines_end > lines_start;
         let sent_mapping = source.normalised.location_mappings[at] as usize;
         let mapping = self.mapping(source, sent_mapping, is_named, frame);
-        // Only symbolised locations are rebased. The others need their original address, so that debug information uploaded later can
-        // resolve them.
+        // Move a location to a process-independent address only if it has function names. The others need their original address, so that
+        // debug information that is uploaded later can resolve them.
         let address = if frame.mappings[mapping as usize].has_functions {
             self.rebases.get(sent_mapping).copied().flatten().map_or(0, |rebase| rebase.address(raw.address))
         } else {
@@ -329,10 +333,10 @@ impl FrameWriter {
         frame.locations.push(Location { mapping, lines_start, lines_end, ..Location::default() });
     }
 
-    /// Returns the frame's index of a mapping. `is_named` is true for a location that has functions.
+    /// Returns the output index of the mapping for a location. `is_named` is true if the location has functions.
     ///
-    /// Other locations get a copy with the original address range and `has_functions` cleared, even if the client set it. Debug information
-    /// that is uploaded later needs that copy to resolve them.
+    /// Locations without functions get a separate copy of the mapping. The copy has the original address range, and `has_functions` is
+    /// false even if the client set it. Debug information that is uploaded later needs this copy to resolve those locations.
     #[inline(always)]
     fn mapping(&mut self, source: &Source<'_>, at: usize, is_named: bool, frame: &mut Frame) -> u32 {
         let raw = source.profile.mappings.get(at);
@@ -404,14 +408,15 @@ impl FrameWriter {
         (known, system_name)
     }
 
-    /// Adds the demangled form of a name and returns its index. `None` if it has no such form or the frame's budget is used up.
+    /// Adds the demangled form of a name to the output and returns its string index. `None` if the name is not mangled, or if the size
+    /// limit for demangled names has been reached.
     fn add_demangled(&mut self, name: &[u8]) -> Option<StringRef> {
         let text = demangle(name).filter(|text| self.demangled_bytes + text.len() <= DEMANGLED_BYTES_MAX)?;
         self.demangled_bytes += text.len();
         Some(self.texts.push(text))
     }
 
-    /// Returns the frame's index of a string. An index out of range becomes the empty string.
+    /// Returns the output index for a string index of the input profile. An index that is out of range becomes the empty string.
     #[inline(always)]
     fn string(&mut self, source: &Source<'_>, at: i64) -> StringRef {
         let Some((at, span)) = usize::try_from(at).ok().and_then(|at| Some((at, source.profile.strings.get(at)?)))
@@ -433,13 +438,13 @@ impl FrameWriter {
 /// number, starting at `used`, and is recorded in `inverse`. Returns the next free number.
 #[inline(never)]
 fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used: usize) -> usize {
-    // The loop is branch-free, because first uses are unpredictable.
+    // The loop has no branches, because the CPU cannot predict whether an index is new.
     for index in indexes {
         let known = &mut map[*index as usize];
         let is_new = *known == ABSENT;
         inverse[used] = *index;
-        // Assigned numbers are below `used` and `ABSENT` is above it, so `min` changes only
-        // unassigned entries.
+        // An entry holds either an assigned number, which is below `used`, or `ABSENT`, which is above it. `min` therefore assigns `used`
+        // only to entries that have no number yet.
         *known = (*known).min(used as u32);
         *index = *known;
         used += usize::from(is_new);
@@ -456,7 +461,7 @@ fn is_empty(source: &Source<'_>, function: &RawFunction) -> bool {
     is_none(function.name) && is_none(function.system_name) && is_none(function.filename)
 }
 
-/// Interns the label names and values of a frame.
+/// Interns the label names and values of the profile frame that is being written.
 struct LabelStrings<'a>(HashMap<&'a str, StringRef, foldhash::fast::RandomState>);
 
 impl<'a> LabelStrings<'a> {
@@ -465,7 +470,8 @@ impl<'a> LabelStrings<'a> {
     }
 }
 
-/// The labels to store for a group. Empty ones are dropped, and those that the server sets replace the client's.
+/// Returns the labels to store for a group of samples. Labels with empty values are dropped. Labels that the server sets replace any client
+/// labels of the same name.
 fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, period_unit: &'a str) -> Labels<'a> {
     let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !SERVER_LABELS.contains(&name.as_str()));
     let mut stored: Labels<'a> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
@@ -481,12 +487,12 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
     stored
 }
 
-/// Whether these series cover all groups. That is the usual case of a profile with one service.
+/// Whether these series include all samples of the profile. That is usual, because most profiles have only one service.
 fn covers_all_groups(split: &Split, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
     series.values().map(Vec::len).sum::<usize>() == split.groups.len()
 }
 
-/// Reserves capacity for a frame that holds all samples. Growing incrementally would copy most of the data again.
+/// Reserves capacity in the output for all samples of the profile. Growing incrementally would copy most of the data again.
 fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>) {
     let profile = source.profile;
     let normalised = source.normalised;

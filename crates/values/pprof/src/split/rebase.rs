@@ -1,35 +1,37 @@
-//! Rebases symbolised code to an address that is the same in every process that runs the binary.
+//! Moves (*rebases*) code that has function names to an address that is the same in every process that runs the binary.
 //!
 //! The operating system loads libraries and most programs at random addresses. If those were stored, each process would add its own
 //! locations and stacks. A relocatable binary is therefore moved to an address derived from its build id or path, much as `go tool pprof`
 //! rebases binaries when it merges files.
 //!
-//! Code without a file, such as the output of a JIT compiler, loses its address. That address differs in every process, and there is
-//! nothing to look it up in.
+//! Code without a file, such as the output of a JIT compiler, loses its address. That address differs in every process, and there is no
+//! binary in which it could be looked up later.
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scan::RawMapping;
 
-/// Programs that are linked at a fixed address are loaded below this one.
+/// A program that is linked at a fixed address is always loaded below this address.
 const FIXED_BELOW: u64 = 1 << 32;
-/// Number of address slots for relocatable binaries. Each slot is [`FIXED_BELOW`] bytes long.
+/// The number of address ranges (slots) to which relocatable binaries can be moved. Each slot is [`FIXED_BELOW`] bytes long.
 const SLOTS: u64 = 1 << 14;
 /// Prefixes of mapping names that are not the path of a binary.
 const NON_FILE_PREFIXES: [&[u8]; 7] = [b"[", b"//", b"/memfd:", b"/dev/", b"/tmp/perf-", b"/SYSV", b"anon_inode:"];
 
-/// Translates the addresses of a mapping from its original range to its stable one.
+/// Translates the addresses of a mapping from their original range to a *stable* range, which is the same in every process that runs the
+/// binary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rebase {
     original_start: u64,
     bytes: u64,
-    /// Start of the stable range, which ends before `limit`.
+    /// The start of the address range to which the mapping is moved. The range ends before `limit`.
     pub(super) start: u64,
     pub(super) limit: u64,
 }
 
 impl Rebase {
-    /// Chooses the stable range of a symbolised mapping. `None` if the mapping is not backed by a file.
+    /// Chooses the address range for a mapping that has function names, so that the range is the same in every process. `None` if the
+    /// mapping is not backed by a file.
     pub(super) fn for_mapping(mapping: &RawMapping, file: &[u8], build_id: &[u8]) -> Option<Self> {
         let is_file = if file.is_empty() {
             !build_id.is_empty()
@@ -50,11 +52,11 @@ impl Rebase {
         Some(Self { original_start, bytes, start, limit: start.saturating_add(bytes) })
     }
 
-    /// Rebases an address. Returns 0 if it is outside the mapping and cannot be interpreted.
+    /// Translates an address to the mapping's new range. Returns 0 if the address is outside the mapping and cannot be interpreted.
     pub(super) fn address(self, address: u64) -> u64 {
         match address.checked_sub(self.original_start).filter(|offset| *offset < self.bytes) {
             Some(offset) => self.start.saturating_add(offset),
-            // A low address outside the range is already relative to the file.
+            // A low address outside the mapping is taken to be relative to the file already, so it is the same in every process.
             None if address < FIXED_BELOW => address,
             None => 0,
         }

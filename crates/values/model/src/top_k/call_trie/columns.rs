@@ -1,5 +1,5 @@
-//! Compact columns for the parent and the name of each node. The call tries of all services are cached, and these columns take most of
-//! their memory.
+//! Compact columns for the parent and the name of each node of a call trie. Their size matters, because the call tries of all services are
+//! cached and these columns take most of that memory.
 
 use crate::top_k::node_set::NodeSet;
 
@@ -9,7 +9,7 @@ pub(super) const SHORT_NAMES_MAX: usize = 1 << 16;
 /// The parent of each node. In preorder, most nodes directly follow their parent, so only the parents of the other nodes are stored.
 #[derive(Clone, Debug)]
 pub(super) struct Parents {
-    /// The root, and the nodes that do not follow their parent.
+    /// The root, and each node whose parent is not the node directly before it.
     jumps: NodeSet,
     of_jumps: Box<[u32]>,
 }
@@ -28,7 +28,7 @@ impl Parents {
         if self.jumps.contains(node) { self.of_jumps[self.jumps.count_before(node) as usize] } else { node - 1 }
     }
 
-    /// Lists the nodes that do not follow their parent, each with its parent. The root is left out.
+    /// Lists `(node, parent)` for each node whose parent is not the node directly before it. The root is left out.
     pub(super) fn list_jumps(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
         self.jumps.iter().zip(self.of_jumps.iter().copied()).skip(1)
     }
