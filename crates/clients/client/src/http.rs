@@ -186,7 +186,9 @@ impl Client {
             Transport::InProcess(routes) => {
                 let request = Request::builder().method(method).uri(format!("/{path}"));
                 let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-                let request = request.body(axum::body::Body::from(body)).context("the query is too long for a URL: shorten its selector or filter")?;
+                let request = request
+                    .body(axum::body::Body::from(body))
+                    .context("the query is too long for a URL: shorten its selector or filter")?;
                 let (parts, body) = routes.clone().oneshot(request).await?.into_parts();
                 let body = axum::body::to_bytes(body, IN_PROCESS_BYTES_MAX).await;
                 Response::from_parts(parts, body.context("the answer is too large: narrow the query")?)

@@ -18,7 +18,9 @@ pub use usage::Usage;
 /// startup.
 pub fn warn_of_missing_facts() {
     if available_bytes().is_none() {
-        tracing::warn!("the system does not report the size of its memory, so a default limit applies unless you set `memory.limit`");
+        tracing::warn!(
+            "the system does not report the size of its memory, so a default limit applies unless you set `memory.limit`"
+        );
     }
     if resident_bytes().is_none() {
         tracing::warn!("the system does not report the memory of this process, so only estimates limit its use");

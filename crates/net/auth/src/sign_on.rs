@@ -247,7 +247,9 @@ impl SignOn {
         let claims = claims.context("the sign-in failed")?;
         let name = claims.name();
         let groups = claims.groups(self.provider.groups_claim(), &self.tokens.groups());
-        let groups = groups.with_context(|| format!("{name} is signed in at the provider, but has no rights on this Flamelake server"))?;
+        let groups = groups.with_context(|| {
+            format!("{name} is signed in at the provider, but has no rights on this Flamelake server")
+        })?;
         Ok(User { name, groups })
     }
 

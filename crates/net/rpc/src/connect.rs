@@ -200,7 +200,11 @@ impl Dispatcher for Methods {
                 Ok(Err(error)) => Err(record_outcome(error, outcome)),
                 Err(panic) => {
                     panics.inc();
-                    error!(path, panic = panic_text(&*panic), "a request handler panicked, which is a bug; please report this");
+                    error!(
+                        path,
+                        panic = panic_text(&*panic),
+                        "a request handler panicked, which is a bug; please report this"
+                    );
                     Err(record_outcome(panicked().into(), outcome))
                 }
             }

@@ -99,8 +99,9 @@ pub async fn compress(request: Request, next: Next) -> Response {
 }
 
 async fn gzip(response: Response) -> Result<Response, StatusError> {
-    let failed =
-        |error: &dyn std::error::Error| StatusError::internal(format!("internal error: the response could not be compressed: {error}"));
+    let failed = |error: &dyn std::error::Error| {
+        StatusError::internal(format!("internal error: the response could not be compressed: {error}"))
+    };
     let (mut parts, body) = response.into_parts();
     let plain = axum::body::to_bytes(body, usize::MAX).await.map_err(|error| failed(&error))?;
     let pack = move || {

@@ -56,7 +56,10 @@ impl Layers {
         };
         AssertUnwindSafe(guarded).catch_unwind().await.unwrap_or_else(|panic| {
             self.metrics.panics().inc();
-            error!(panic = connect::panic_text(&*panic), "a request handler panicked, which is a bug; please report this");
+            error!(
+                panic = connect::panic_text(&*panic),
+                "a request handler panicked, which is a bug; please report this"
+            );
             HttpError::from(connect::panicked()).into_response()
         })
     }

@@ -150,7 +150,9 @@ impl RequestMemory {
 
     /// Records that the request waited too long for memory that other requests hold, and returns the error.
     pub(crate) fn refuse(&self) -> StatusError {
-        let Some(share) = &self.0 else { return StatusError::unavailable("the server has no free memory for the request: send it again later") };
+        let Some(share) = &self.0 else {
+            return StatusError::unavailable("the server has no free memory for the request: send it again later");
+        };
         share.refuse(Refusal::NoRoom { max: share.pool.max() })
     }
 

@@ -44,7 +44,9 @@ pub enum MergeError {
     Deletes(#[source] Box<DeleteError>),
     /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
     /// cannot represent them.
-    #[error("cannot merge blocks that cover different subsets of services (shards), or that mix hourly sums and single profiles")]
+    #[error(
+        "cannot merge blocks that cover different subsets of services (shards), or that mix hourly sums and single profiles"
+    )]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
     #[error("the block writer panicked or was stopped")]

@@ -224,7 +224,9 @@ fn unique(names: &[String]) -> Result<Vec<String>, StatusError> {
             unique.push(name.clone());
         }
         if unique.len() > GROUP_BY_MAX {
-            return Err(StatusError::invalid_argument(format!("group_by exceeds the limit of {GROUP_BY_MAX} labels: group by fewer labels")));
+            return Err(StatusError::invalid_argument(format!(
+                "group_by exceeds the limit of {GROUP_BY_MAX} labels: group by fewer labels"
+            )));
         }
     }
     Ok(unique)

@@ -106,6 +106,8 @@ impl Querier {
             }
             sample_labels.merge(new_labels);
         }
-        Err(StatusError::invalid_argument("the selector depends on too many labels that differ between the samples of one profile: use fewer matchers"))
+        Err(StatusError::invalid_argument(
+            "the selector depends on too many labels that differ between the samples of one profile: use fewer matchers",
+        ))
     }
 }

@@ -246,7 +246,9 @@ impl Run<'_> {
                         .note(format!("{tenant}: nothing to back up, because the storage has no data for this tenant"));
                     Ok(())
                 }
-                None => Err(anyhow!("the storage to back up has no tenant {tenant}: check the name and the flags --storage.…")),
+                None => Err(anyhow!(
+                    "the storage to back up has no tenant {tenant}: check the name and the flags --storage.…"
+                )),
             };
             if let Err(error) = settled {
                 self.fail(manifest, tenant.as_str(), &error);

@@ -77,7 +77,10 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
         info!(backend, "checking the object store with concurrent creates below probe/");
     }
     let mut check = Box::pin(async {
-        bucket.probe_put_if_absent().await.context("cannot check that the object store supports conditional creates")?;
+        bucket
+            .probe_put_if_absent()
+            .await
+            .context("cannot check that the object store supports conditional creates")?;
         sweep(bucket).await;
         warn_of_versions(bucket, settings).await;
         anyhow::Ok(())

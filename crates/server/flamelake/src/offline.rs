@@ -278,7 +278,11 @@ impl Offline {
             missing == 0,
             "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
         );
-        ensure!(kept.is_empty(), "{} blocks are kept in the bucket but are not in the catalog, so queries do not read them: see docs/runbooks/compactor.md#flamelakeblockskept", kept.len());
+        ensure!(
+            kept.is_empty(),
+            "{} blocks are kept in the bucket but are not in the catalog, so queries do not read them: see docs/runbooks/compactor.md#flamelakeblockskept",
+            kept.len()
+        );
         Ok(())
     }
 

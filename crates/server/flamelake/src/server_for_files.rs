@@ -21,7 +21,8 @@ const FLAGS: [&str; 10] = [
 
 /// Returns the command that starts the server with its data in `folder`. Port 0 selects a free port.
 pub(crate) fn command(folder: &Path, port: u16) -> anyhow::Result<Command> {
-    let mut command = Command::new(std::env::current_exe().context("cannot find the path of the flamelake executable")?);
+    let mut command =
+        Command::new(std::env::current_exe().context("cannot find the path of the flamelake executable")?);
     command
         .args(FLAGS)
         .arg(format!("--server.http-listen-port={port}"))

@@ -86,7 +86,10 @@ impl Takeover {
         // A server that takes over the bucket closes all logs that exist at that time. If that happened before this server's log existed,
         // this server would not notice. So check again that it still owns the bucket.
         self.ownership.confirm().await?;
-        ingester.take_over_other_logs(name).await.context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
+        ingester
+            .take_over_other_logs(name)
+            .await
+            .context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
         if self.has_earlier_disks {
             match ingester.flush(None).await {
                 Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,

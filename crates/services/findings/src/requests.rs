@@ -91,7 +91,9 @@ fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestSeries>, S
             Err(format!("the Prometheus response has a warning and may be incomplete: {}", answer["warnings"][0]))
         }
         _ if answer["isPartial"] == true => Err("the Prometheus response is marked as incomplete".to_owned()),
-        series if series.is_empty() => Err("the Prometheus query returned no series: check findings.requests-query".to_owned()),
+        series if series.is_empty() => {
+            Err("the Prometheus query returned no series: check findings.requests-query".to_owned())
+        }
         series => Ok(series.iter().map(to_series).collect()),
     }
 }

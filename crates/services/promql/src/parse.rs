@@ -81,7 +81,9 @@ struct Parser<'a> {
 impl<'a> Parser<'a> {
     fn new(text: &'a str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("the query is longer than the limit of {TEXT_BYTES_MAX} bytes: shorten it")));
+            return Err(StatusError::invalid_argument(format!(
+                "the query is longer than the limit of {TEXT_BYTES_MAX} bytes: shorten it"
+            )));
         }
         let tokens = lex(text)?;
         Ok(Self { text, tokens, next: 0, nesting: 0, nodes: 0, regexes: 0, selectors: 0, subqueries: 0 })

@@ -165,7 +165,9 @@ impl AdHocProfiles {
                 .filter(|api_name| right.iter().any(|two| two.api_name == *api_name))
                 .collect();
             if shared.is_empty() {
-                return Err(StatusError::invalid_argument("cannot compare the uploads: the two files have no profile type in common"));
+                return Err(StatusError::invalid_argument(
+                    "cannot compare the uploads: the two files have no profile type in common",
+                ));
             }
             let wanted = request.profile_type.filter(|api_name| !api_name.is_empty());
             let of = |types: &[TypeTree]| {

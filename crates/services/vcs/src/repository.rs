@@ -56,7 +56,10 @@ pub(crate) fn reference(text: &str) -> Result<String, StatusError> {
     let is_plain = text.chars().all(|char| !char.is_control() && !" ~^:?*[\\#%".contains(char));
     let is_path = text.split('/').all(|part| !part.is_empty() && !part.starts_with('.') && !part.contains(".."));
     if text.len() > REFERENCE_BYTES_MAX || !is_plain || !is_path || text.starts_with('-') {
-        return Err(StatusError::invalid_argument(format!("{:?} is not a Git reference: use a branch, a tag or a commit id", truncate(text))));
+        return Err(StatusError::invalid_argument(format!(
+            "{:?} is not a Git reference: use a branch, a tag or a commit id",
+            truncate(text)
+        )));
     }
     Ok(text.to_owned())
 }
@@ -66,7 +69,10 @@ pub(crate) fn path(text: &str) -> Result<Vec<String>, StatusError> {
     let parts: Vec<&str> = text.split('/').filter(|part| !part.is_empty() && *part != ".").collect();
     let is_part = |part: &&str| *part != ".." && !part.chars().any(|char| char.is_control() || char == '\\');
     if text.len() > PATH_BYTES_MAX || !parts.iter().all(is_part) {
-        return Err(StatusError::invalid_argument(format!("{:?} is not a path in a repository: it is too long, or contains `..`, a backslash or a control character", truncate(text))));
+        return Err(StatusError::invalid_argument(format!(
+            "{:?} is not a path in a repository: it is too long, or contains `..`, a backslash or a control character",
+            truncate(text)
+        )));
     }
     Ok(parts.into_iter().map(str::to_owned).collect())
 }

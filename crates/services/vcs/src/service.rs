@@ -132,7 +132,9 @@ impl EnabledVcs {
         let tenant = context.tenants.exactly_one(FEATURE_NAME)?;
         let code = request.authorization_code;
         if code.is_empty() || code.len() > CODE_BYTES_MAX {
-            return Err(StatusError::invalid_argument("authorizationCode is empty or too long: send the code from the GitHub login"));
+            return Err(StatusError::invalid_argument(
+                "authorizationCode is empty or too long: send the code from the GitHub login",
+            ));
         }
         let issued = self.issue_session(tenant, &self.github.log_in(&code).await?, &context.headers)?;
         let message = v1::GithubLoginResponse {

@@ -91,8 +91,11 @@ pub(crate) fn cookie(sealed: &str, seconds: Option<i64>) -> String {
 /// Builds the `Set-Cookie` header, with `HttpOnly` so that scripts cannot read the cookie.
 pub(crate) fn set_cookie(cookie: &str, is_https: bool) -> Result<HeaderMap, StatusError> {
     let secure = if is_https { "; Secure" } else { "" };
-    let mut value = HeaderValue::try_from(format!("{cookie}; HttpOnly{secure}"))
-        .map_err(|_| StatusError::internal("internal error: the GitHub session cookie is not a valid header value; please report this"))?;
+    let mut value = HeaderValue::try_from(format!("{cookie}; HttpOnly{secure}")).map_err(|_| {
+        StatusError::internal(
+            "internal error: the GitHub session cookie is not a valid header value; please report this",
+        )
+    })?;
     value.set_sensitive(true);
     Ok(HeaderMap::from_iter([(header::SET_COOKIE, value)]))
 }

@@ -34,7 +34,9 @@ pub(crate) struct FileRequest {
 pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLocation>, StatusError> {
     let local = path(&requested.local_path)?;
     if local.is_empty() {
-        return Err(StatusError::invalid_argument("localPath is empty: set it to the path of the source file in the profile"));
+        return Err(StatusError::invalid_argument(
+            "localPath is empty: set it to the path of the source file in the profile",
+        ));
     }
     if let Some(location) = standard_library(&local).or_else(|| module(&local)) {
         return Ok(vec![location]);

@@ -137,7 +137,10 @@ impl CatalogStore {
                     Err(_) if is_newer(&bytes) => return Err(newer(&entry.key)),
                     read => read,
                 },
-                Err(StorageError::NotFound { .. }) => Err("the catalog checkpoint was listed in the bucket, but was deleted before it could be read".to_owned()),
+                Err(StorageError::NotFound { .. }) => {
+                    Err("the catalog checkpoint was listed in the bucket, but was deleted before it could be read"
+                        .to_owned())
+                }
                 Err(error) => return Err(error.into()),
             };
             let reason = match read {

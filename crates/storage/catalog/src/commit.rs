@@ -156,7 +156,9 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     let format = format_of(bytes)?;
     match (FORMAT..=FORMAT_MAX).contains(&format) {
         true => Ok(()),
-        false => Err(format!("the catalog object has format {format}, but this release reads formats up to {FORMAT_MAX}: upgrade Flamelake")),
+        false => Err(format!(
+            "the catalog object has format {format}, but this release reads formats up to {FORMAT_MAX}: upgrade Flamelake"
+        )),
     }
 }
 

@@ -178,7 +178,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if format != FORMAT {
-        return Err(format!("the record of a delete request has format {format}, but this release reads only format {FORMAT}"));
+        return Err(format!(
+            "the record of a delete request has format {format}, but this release reads only format {FORMAT}"
+        ));
     }
     serde_json::from_slice(bytes).map_err(|error| error.to_string())
 }

@@ -93,7 +93,9 @@ pub enum InvalidCommit {
     },
     /// The commit's range of write-ahead log segments is empty, or does not start at the log's watermark (the last segment that is already
     /// in blocks).
-    #[error("cannot commit the segments after {from} up to {to} of the write-ahead log {log}: the range must be non-empty and start after segment {at}, the last one that is already in blocks")]
+    #[error(
+        "cannot commit the segments after {from} up to {to} of the write-ahead log {log}: the range must be non-empty and start after segment {at}, the last one that is already in blocks"
+    )]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
@@ -207,7 +209,10 @@ impl CatalogState {
             ));
         }
         if let Some((after, id)) = stored.after.zip(self.id).filter(|(after, id)| after != id) {
-            return Err(format!("the catalog commit names {after} as the previous commit, but the previous version ({}) was written by commit {id}", self.version));
+            return Err(format!(
+                "the catalog commit names {after} as the previous commit, but the previous version ({}) was written by commit {id}",
+                self.version
+            ));
         }
         self.check(&stored.commit).map_err(|invalid| invalid.to_string())?;
         self.apply_unchecked(stored);

@@ -614,6 +614,11 @@ fn check_length(key: &str, range: &Range<u64>, bytes: &Bytes) -> Result<(), Stor
     if bytes.len() as u64 == range.end - range.start {
         return Ok(());
     }
-    let reason = format!("the object store returned the wrong amount of data: requested bytes {}..{}, but received {} bytes", range.start, range.end, bytes.len());
+    let reason = format!(
+        "the object store returned the wrong amount of data: requested bytes {}..{}, but received {} bytes",
+        range.start,
+        range.end,
+        bytes.len()
+    );
     Err(StorageError::Other { operation: "get_ranges", key: key.to_owned(), source: reason.into() })
 }

@@ -51,7 +51,12 @@ impl CpuPopulation {
             recording.stacks.iter().map(|(stack, values)| (stack.clone(), values.last().map_or(0, |last| *last)));
         let mut weighed: Vec<_> = weighed.filter(|(_, weight)| *weight > 0).collect();
         weighed.sort_by_key(|(_, weight)| -weight);
-        let rarest = weighed.last().context("a CPU recording has no sample with a positive value: pass another pprof file with --cpu-recording")?.1;
+        let rarest = weighed
+            .last()
+            .context(
+                "a CPU recording has no sample with a positive value: pass another pprof file with --cpu-recording",
+            )?
+            .1;
         let frequent = weighed.iter().take_while(|(_, weight)| *weight > rarest).count();
         let rare_weight = rarest as f64 * (weighed.len() - frequent) as f64;
 

@@ -91,7 +91,14 @@ impl Route {
             .and_then(|it| it["properties"].as_object())
             .with_context(|| format!("routes.yaml names the unknown query type {query}: add it to types.rs"))?;
         for name in if self.only.is_empty() { Vec::from_iter(all.keys()) } else { Vec::from_iter(&self.only) } {
-            fields.push((name.clone(), all.get(name).with_context(|| format!("routes.yaml lists the query parameter {name}, but the type {query} has no such field"))?.clone()));
+            fields.push((
+                name.clone(),
+                all.get(name)
+                    .with_context(|| {
+                        format!("routes.yaml lists the query parameter {name}, but the type {query} has no such field")
+                    })?
+                    .clone(),
+            ));
         }
         Ok(fields)
     }

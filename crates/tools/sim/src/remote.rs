@@ -68,7 +68,9 @@ impl Remote for SimRemote {
 
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
         let view = |service: PeerApis| async move {
-            let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("the called process is still starting: try again"))?;
+            let (ring, _) = service
+                .ring
+                .ok_or_else(|| StatusError::unavailable("the called process is still starting: try again"))?;
             Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await

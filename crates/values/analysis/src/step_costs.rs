@@ -89,7 +89,8 @@ impl StepCosts {
         let zeros = || vec![Costs::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
         let all = add_rounds(self.all.iter().copied(), window_steps);
-        row.self_series = apportion(series, add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(), &all);
+        row.self_series =
+            apportion(series, add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(), &all);
         row.total_series =
             apportion(series, add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(), &all);
         if with_sums {

@@ -28,8 +28,11 @@ pub(crate) fn parse_folded(text: &str, limits: DecodeLimits) -> Result<FoldedSta
     match read(text, limits, 1)? {
         Some(folded) => Ok(folded),
         // Fractional counts are rare, so only files that have them pay for a second pass.
-        None => read(text, limits, MILLION)?
-            .ok_or_else(|| FormatError::malformed("a count in the folded stacks has too many decimal places: round the counts to whole numbers")),
+        None => read(text, limits, MILLION)?.ok_or_else(|| {
+            FormatError::malformed(
+                "a count in the folded stacks has too many decimal places: round the counts to whole numbers",
+            )
+        }),
     }
 }
 
@@ -96,7 +99,9 @@ pub(crate) fn parse_lines(text: &str, limits: DecodeLimits) -> Result<Stacks, Fo
     let mut stacks = Stacks::new(limits, text.len());
     for (at, line) in lines(text) {
         if line.len() > LINE_BYTES_MAX {
-            return Err(FormatError::malformed(format!("line {at} is longer than {LINE_BYTES_MAX} bytes, the limit for one stack in the format `lines`: shorten the stack")));
+            return Err(FormatError::malformed(format!(
+                "line {at} is longer than {LINE_BYTES_MAX} bytes, the limit for one stack in the format `lines`: shorten the stack"
+            )));
         }
         if !line.is_empty() && !is_comment(line) {
             stacks.add_folded(line.as_bytes(), 1)?;

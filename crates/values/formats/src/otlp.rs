@@ -50,13 +50,13 @@ fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<
         return Err("the request has no resource profiles".to_owned());
     }
     if raw.dictionary.is_none() {
-        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned());
+        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+            .to_owned());
     }
     if is_newest && raw.json_layout == wire::JSON_LAYOUT_1_7 {
-        return Err(
-            "the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1: \
-             remove the version header, or update the exporter".to_owned()
-        );
+        return Err("the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1: \
+             remove the version header, or update the exporter"
+            .to_owned());
     }
     let evidence = match raw.json_layout {
         _ if is_newest => Evidence::Certain(Layout::V1_10),
@@ -103,7 +103,10 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
 }
 
 fn decode_newest(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
-    let dictionary = raw.dictionary.clone().ok_or("the request has no dictionary, the field with the strings and stacks that its profiles refer to")?;
+    let dictionary = raw
+        .dictionary
+        .clone()
+        .ok_or("the request has no dictionary, the field with the strings and stacks that its profiles refer to")?;
     let export = assemble(raw, budget.decode(dictionary)?, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?]))?;
     check(&export, budget)?;
     Ok(export)

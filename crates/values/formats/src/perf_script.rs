@@ -105,7 +105,9 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
     }
     if kinds.is_empty() {
-        return Err(FormatError::malformed("the perf script output has no events: check that `perf record` captured samples"));
+        return Err(FormatError::malformed(
+            "the perf script output has no events: check that `perf record` captured samples",
+        ));
     }
     let period_ns = sampling_period_ns(text).or(source.period_ns());
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);

@@ -128,7 +128,9 @@ impl Selector {
     /// Parses a selector. A syntax error is `invalid_argument` and includes the position.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("the label selector exceeds the limit of {TEXT_BYTES_MAX} bytes: shorten it")));
+            return Err(StatusError::invalid_argument(format!(
+                "the label selector exceeds the limit of {TEXT_BYTES_MAX} bytes: shorten it"
+            )));
         }
         parse::parse(text).map(Self::from_matchers)
     }

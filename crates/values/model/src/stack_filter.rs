@@ -85,7 +85,9 @@ impl StackFilter {
         if corrects && !filter.is_own_only && filter.granularity == Granularity::Function {
             return Ok(filter);
         }
-        Err(StatusError::invalid_argument("an own-code setting, which classifies functions as the service's own code or as libraries, may contain only as_own=… and as_library=… terms"))
+        Err(StatusError::invalid_argument(
+            "an own-code setting, which classifies functions as the service's own code or as libraries, may contain only as_own=… and as_library=… terms",
+        ))
     }
 
     /// Whether the filter leaves all stacks unchanged.

@@ -89,7 +89,8 @@ fn step(text: &str) -> Result<Duration, String> {
 
 impl Import {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let step_ms = i64::try_from(self.step.as_millis()).context("--step is too long: use a duration such as 15s or 1m")?;
+        let step_ms =
+            i64::try_from(self.step.as_millis()).context("--step is too long: use a duration such as 15s or 1m")?;
         let [start, end] = range("", &self.from, &self.until)?;
         // Round the start down to a multiple of the step length. Otherwise, repeating the import with another `--from` would divide time at
         // different boundaries.

@@ -122,7 +122,10 @@ impl Scrape {
         }
         let (stored, lost) = outbox.counts();
         remark(&format!("profiles stored: {stored}, not stored: {lost}"));
-        ensure!(lost == 0 || is_stopped, "some profiles were not stored: the server rejected them or could not be reached");
+        ensure!(
+            lost == 0 || is_stopped,
+            "some profiles were not stored: the server rejected them or could not be reached"
+        );
         ensure!(stored > 0 || is_stopped, "no target returned a profile");
         Ok(())
     }

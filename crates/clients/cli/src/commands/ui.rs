@@ -92,7 +92,10 @@ pub(crate) struct FileServer {
 impl FileServer {
     /// Starts the server and waits until it is ready. Port 0 selects a free port.
     pub(crate) async fn start(server: ServerCommand, port: u16) -> anyhow::Result<Self> {
-        let folder = tempfile::Builder::new().prefix("flamelake-ui-").tempdir().context("cannot create a folder for the temporary server")?;
+        let folder = tempfile::Builder::new()
+            .prefix("flamelake-ui-")
+            .tempdir()
+            .context("cannot create a folder for the temporary server")?;
         let log = folder.path().join("server.log");
         let mut process = Command::from(server(&folder.path().join("data"), port)?)
             .stdin(Stdio::null())

@@ -192,7 +192,11 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
 }
 
 fn check_step(step_ms: i64) -> Result<(), StatusError> {
-    if step_ms < 1 { Err(StatusError::invalid_argument("the query from another process is invalid: step_ms must be at least 1")) } else { Ok(()) }
+    if step_ms < 1 {
+        Err(StatusError::invalid_argument("the query from another process is invalid: step_ms must be at least 1"))
+    } else {
+        Ok(())
+    }
 }
 
 fn missing(what: &str) -> StatusError {

@@ -59,7 +59,8 @@ pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Resul
 }
 
 fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTree, StatusError> {
-    let malformed = || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
+    let malformed =
+        || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
     let trie = match sent.trie.ok_or_else(malformed)? {
         Trie::Known(id) => Arc::clone(known.get(TrieId(bytes16(&id)?)).ok_or_else(malformed)?),

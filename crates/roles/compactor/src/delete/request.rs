@@ -24,7 +24,9 @@ impl DeleteRequest {
         end: Option<TimestampMs>,
     ) -> Result<Self, StatusError> {
         if selector.len() > SELECTOR_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("selector has more than {SELECTOR_BYTES_MAX} bytes, which is the limit: shorten it")));
+            return Err(StatusError::invalid_argument(format!(
+                "selector has more than {SELECTOR_BYTES_MAX} bytes, which is the limit: shorten it"
+            )));
         }
         if selector.trim().is_empty() {
             return Err(StatusError::invalid_argument("selector is empty: write {} to delete everything"));

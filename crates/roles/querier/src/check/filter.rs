@@ -44,7 +44,9 @@ impl SampleFilterInput {
     /// Validates the filter and parses its ids.
     pub(crate) fn check(&self) -> Result<SampleFilter, StatusError> {
         if self.call_site.len() > CALL_SITE_MAX {
-            return Err(StatusError::invalid_argument(format!("call_site exceeds the limit of {CALL_SITE_MAX} stack frames: select a shorter call path")));
+            return Err(StatusError::invalid_argument(format!(
+                "call_site exceeds the limit of {CALL_SITE_MAX} stack frames: select a shorter call path"
+            )));
         }
         let stacks = StackFilter { labels: self.labels.clone(), ..StackFilter::parse(&self.stacks)? };
         Ok(SampleFilter {

@@ -46,7 +46,11 @@ pub(super) fn choose(candidates: &[Candidate<'_>], criteria: SnapshotCriteria<'_
     for &delete in criteria.undo {
         if candidates.iter().any(|candidate| candidate.deletes.requested.contains(&delete)) {
             let before = find_last_before(candidates, criteria.tenant, delete);
-            chosen.insert(before.with_context(|| format!("the backup has no snapshot from before delete {delete}, so that delete request cannot be undone"))?);
+            chosen.insert(before.with_context(|| {
+                format!(
+                    "the backup has no snapshot from before delete {delete}, so that delete request cannot be undone"
+                )
+            })?);
         } else if criteria.stored.requested.contains(&delete) {
             chosen.insert(candidates.len() - 1);
         }

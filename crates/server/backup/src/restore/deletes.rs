@@ -199,7 +199,9 @@ async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result
             break;
         }
     }
-    outcome?.with_context(|| format!("cannot apply delete {id} to the restored profiles: the object that holds its request is missing"))
+    outcome?.with_context(|| {
+        format!("cannot apply delete {id} to the restored profiles: the object that holds its request is missing")
+    })
 }
 
 pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String {

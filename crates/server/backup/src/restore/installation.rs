@@ -116,7 +116,9 @@ impl Run<'_> {
         };
         let time = format_timestamp(chosen.at_ms);
         if let Some(unknown) = find_missing(chosen) {
-            bail!("the backup has no tenant {unknown} in its snapshot of {time}: check the name, or choose another snapshot with --at");
+            bail!(
+                "the backup has no tenant {unknown} in its snapshot of {time}: check the name, or choose another snapshot with --at"
+            );
         }
         ensure!(
             !chosen.expired.contains(DIRECTORY),

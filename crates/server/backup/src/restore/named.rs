@@ -25,7 +25,10 @@ impl Run<'_> {
         let newest = self.history.manifests.last().context("the backup has no snapshot: check the flags --backup.…")?;
         // If the backup has no manifests, the tenants' settings come from its list of tenants and tokens, so that list must be readable.
         if let Some(part) = newest.directory.as_ref().filter(|part| part.index.is_empty()) {
-            self.history.read_directory(part).await.context("the limits of the tenants to restore cannot be read from the backup")?;
+            self.history
+                .read_directory(part)
+                .await
+                .context("the limits of the tenants to restore cannot be read from the backup")?;
         }
 
         let mut outcomes = Vec::new();
@@ -61,7 +64,10 @@ impl Run<'_> {
     async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
         let Restore { at_ms, undo, .. } = self.request;
         let mut versions = self.history.list_versions(tenant.as_str());
-        let newest = versions.last().with_context(|| format!("the backup has no tenant {tenant}: check the name and the flags --backup.…"))?.manifest;
+        let newest = versions
+            .last()
+            .with_context(|| format!("the backup has no tenant {tenant}: check the name and the flags --backup.…"))?
+            .manifest;
         // Snapshots of an installation that was overwritten with `--replace` are used only if `--at` selects them.
         versions.retain(|version| at_ms.is_some() || version.manifest.installation == newest.installation);
 

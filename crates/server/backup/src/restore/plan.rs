@@ -137,7 +137,8 @@ impl Run<'_> {
             };
             stored.extend(ignored.map(|ignored| StoredDeletes { tenant: tenant.clone(), ignored }));
         }
-        let deletes = self.read_deletes(&snapshot, version, &stored).await.context("cannot read the tenant's delete requests")?;
+        let deletes =
+            self.read_deletes(&snapshot, version, &stored).await.context("cannot read the tenant's delete requests")?;
 
         // If the delete ran in the target itself, restore only the profiles that it removed, not the whole snapshot.
         let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));

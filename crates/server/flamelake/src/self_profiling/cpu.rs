@@ -68,8 +68,9 @@ impl CpuProfiler {
 
     /// Samples until the future `until` completes. Dropping the returned future stops the timer.
     async fn sample(&self, until: impl Future<Output = ()>) -> Result<CpuProfile, StatusError> {
-        let failed =
-            |what: &str, error: String| StatusError::internal(format!("cannot {what} a CPU profile of this process: {error}"));
+        let failed = |what: &str, error: String| {
+            StatusError::internal(format!("cannot {what} a CPU profile of this process: {error}"))
+        };
         let time_nanos = self.clock.unix_nanos();
         let began = self.clock.monotonic();
         let start =

@@ -44,7 +44,12 @@ impl ServerRecord {
         let damaged =
             || format!("{} is damaged: make sure that no other server runs, and delete this object", key(number));
         let record: Self = serde_json::from_slice(&bucket.get(&key(number)).await?).with_context(damaged)?;
-        ensure!(record.format == FORMAT, "the object {} has format version {}, which this release cannot read: upgrade this binary", key(number), record.format);
+        ensure!(
+            record.format == FORMAT,
+            "the object {} has format version {}, which this release cannot read: upgrade this binary",
+            key(number),
+            record.format
+        );
         Ok((numbers, record))
     }
 

@@ -57,7 +57,9 @@ pub(super) fn script(storage: &StorageConfig, blocks: &Blocks<'_>, secrets: Secr
 /// Makes the path absolute, because DuckDB may be started in another folder.
 fn folder(dir: &Path) -> anyhow::Result<String> {
     let whole = std::fs::canonicalize(dir).with_context(|| format!("the folder {}", dir.display()))?;
-    whole.to_str().map(str::to_owned).with_context(|| format!("the path of the storage folder {} is not UTF-8, so it cannot be passed to DuckDB", whole.display()))
+    whole.to_str().map(str::to_owned).with_context(|| {
+        format!("the path of the storage folder {} is not UTF-8, so it cannot be passed to DuckDB", whole.display())
+    })
 }
 
 fn s3(config: &S3Config, secrets: Secrets) -> String {

@@ -152,7 +152,11 @@ fn below_root(root: &str, path: String) -> String {
 
 fn to_index(number: u32, first: usize, list: &[String]) -> Result<u32, &'static str> {
     let index = first + number as usize;
-    if index < list.len() { Ok(index as u32) } else { Err("an entry of `mappings` refers to a source or name that is not listed in `sources` or `names`") }
+    if index < list.len() {
+        Ok(index as u32)
+    } else {
+        Err("an entry of `mappings` refers to a source or name that is not listed in `sources` or `names`")
+    }
 }
 
 /// Decodes the Base64 VLQ numbers of a segment, adds them to `sums`, and returns their count. Each digit holds five bits of a number,
@@ -166,7 +170,9 @@ fn add_numbers(segment: &str, sums: &mut [i64; 5]) -> Result<usize, &'static str
         let digit = base64_digit(byte).ok_or("the field `mappings` has a character that is not Base64")?;
         // Any number of leading zeros is allowed.
         if digit & 31 != 0 {
-            bits |= (shift <= 30).then(|| i64::from(digit & 31) << shift).ok_or("a number in the field `mappings` is too large")?;
+            bits |= (shift <= 30)
+                .then(|| i64::from(digit & 31) << shift)
+                .ok_or("a number in the field `mappings` is too large")?;
         }
         shift = shift.saturating_add(5);
         if digit < 32 {

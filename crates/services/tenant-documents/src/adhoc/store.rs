@@ -76,8 +76,11 @@ impl Store {
         let ulid = ulid::Ulid::from_parts(now_ms, self.clock.random());
         let id = StoredFile::id(ulid, name);
         self.bucket.put(&format!("{}{id}", folder(tenant)), file).await.map_err(status)?;
-        StoredFile::parse(&id)
-            .ok_or_else(|| StatusError::internal("internal error: the id that was generated for the uploaded file is not valid; please report this"))
+        StoredFile::parse(&id).ok_or_else(|| {
+            StatusError::internal(
+                "internal error: the id that was generated for the uploaded file is not valid; please report this",
+            )
+        })
     }
 
     pub(super) async fn get(&self, tenant: &TenantId, id: &str) -> Result<(StoredFile, Bytes), StatusError> {

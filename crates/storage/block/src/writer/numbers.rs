@@ -46,7 +46,11 @@ pub(super) fn encode_numbers(
             }
             writer.close()?
         }
-        _ => return Err(ParquetError::General("internal error: the integer encoder was given a column of an unsupported type".to_owned())),
+        _ => {
+            return Err(ParquetError::General(
+                "internal error: the integer encoder was given a column of an unsupported type".to_owned(),
+            ));
+        }
     };
     Ok(PageChunk { bytes: sink.into_inner()?.into(), close })
 }
@@ -55,7 +59,10 @@ pub(super) fn encode_numbers(
 fn as_signed<From: ArrowPrimitiveType, To: ArrowNativeType>(array: &ArrayRef) -> Result<ScalarBuffer<To>> {
     let numbers = array.as_primitive_opt::<From>();
     let numbers = numbers.ok_or_else(|| {
-        ParquetError::General(format!("internal error: the integer encoder was given an array of the unexpected type {}", array.data_type()))
+        ParquetError::General(format!(
+            "internal error: the integer encoder was given an array of the unexpected type {}",
+            array.data_type()
+        ))
     })?;
     Ok(ScalarBuffer::from(numbers.values().inner().clone()))
 }

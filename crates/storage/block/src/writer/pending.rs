@@ -102,7 +102,11 @@ fn join(pieces: &[Column], kind: &DataType) -> Result<Column> {
         }
         DataType::FixedSizeBinary(width) => join_ids(&arrays, *width)?,
         DataType::Map(..) => join_labels(&arrays)?,
-        other => return Err(ParquetError::General(format!("internal error: the block writer cannot concatenate columns of type {other}"))),
+        other => {
+            return Err(ParquetError::General(format!(
+                "internal error: the block writer cannot concatenate columns of type {other}"
+            )));
+        }
     };
     if let Some(array) = Arc::get_mut(&mut joined) {
         array.shrink_to_fit();

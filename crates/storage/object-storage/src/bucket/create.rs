@@ -38,7 +38,9 @@ impl Bucket {
             self.sleep(pause).await;
             waited += pause.max(Duration::from_millis(1));
         }
-        let reason = format!("the object store rejected the creation of the object {conflicts} times with a conflict (status 409), although the object does not exist: try again");
+        let reason = format!(
+            "the object store rejected the creation of the object {conflicts} times with a conflict (status 409), although the object does not exist: try again"
+        );
         Err(StorageError::Other { operation: "put_if_absent", key: key.to_owned(), source: reason.into() })
     }
 

@@ -53,7 +53,11 @@ fn operations(name: &str) -> Result<Vec<Operation>, String> {
         "delete" => vec![Delete],
         "list" => vec![List],
         "any" => vec![Get, Put, Create, Delete, List],
-        _ => return Err(format!("unknown operation {name:?} in a fault injection rule: use get, put, create, write, delete, list or any")),
+        _ => {
+            return Err(format!(
+                "unknown operation {name:?} in a fault injection rule: use get, put, create, write, delete, list or any"
+            ));
+        }
     })
 }
 
@@ -70,7 +74,11 @@ fn parse_fault(name: &str) -> Result<Fault, String> {
         None if name == "panic" => Fault::Panic,
         None if name == "abort-before" => Fault::AbortBefore,
         None if name == "abort-after" => Fault::AbortAfter,
-        _ => return Err(format!("unknown fault {name:?}: use fail, lose-answer, conflict, out-of-space, hang, delay:<duration>, panic, abort-before or abort-after")),
+        _ => {
+            return Err(format!(
+                "unknown fault {name:?}: use fail, lose-answer, conflict, out-of-space, hang, delay:<duration>, panic, abort-before or abort-after"
+            ));
+        }
     })
 }
 

@@ -151,7 +151,10 @@ impl Federation {
             return Ok(body);
         }
         let text: String = String::from_utf8_lossy(&body).chars().take(BODY_CHARS_MAX).collect();
-        Err(format!("{host} refused to issue a token for access to Google Cloud Storage (HTTP status {status}): {text}").into())
+        Err(format!(
+            "{host} refused to issue a token for access to Google Cloud Storage (HTTP status {status}): {text}"
+        )
+        .into())
     }
 }
 

@@ -148,7 +148,9 @@ impl<'a> Parser<'a> {
                     let events = &mut self.costs.events;
                     let column = events.iter().position(|event| event.name == name).unwrap_or(events.len());
                     if column.max(self.columns.len()) == EVENTS_MAX {
-                        return Err(format!("it has more than {EVENTS_MAX} events (measured quantities), which is the limit: record fewer events"));
+                        return Err(format!(
+                            "it has more than {EVENTS_MAX} events (measured quantities), which is the limit: record fewer events"
+                        ));
                     }
                     if column == events.len() {
                         events.push(Event { name: name.to_owned(), ..Event::default() });

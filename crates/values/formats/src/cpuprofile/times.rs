@@ -12,7 +12,10 @@ use super::{INTERVAL_US, Number};
 /// writes some samples late.
 pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     if deltas.len() < samples {
-        return Err(format!("it has {samples} samples and only {} time deltas, but each sample needs an entry in `timeDeltas`", deltas.len()));
+        return Err(format!(
+            "it has {samples} samples and only {} time deltas, but each sample needs an entry in `timeDeltas`",
+            deltas.len()
+        ));
     }
     let mut now = 0.0;
     let moments: Vec<f64> = deltas[..samples]
@@ -30,7 +33,10 @@ pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, 
 /// Computes sample durations from timestamps, whose clock is unrelated to the profile's start time.
 pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
     if moments.len() < samples {
-        return Err(format!("it has {samples} samples and only {} timestamps, but each sample needs an entry in `timestamps`", moments.len()));
+        return Err(format!(
+            "it has {samples} samples and only {} timestamps, but each sample needs an entry in `timestamps`",
+            moments.len()
+        ));
     }
     let first = moments.iter().map(|at| at.0).fold(f64::INFINITY, f64::min);
     Ok(lengths(&moments[..samples].iter().map(|at| at.0 - first).collect::<Vec<_>>(), None))

@@ -15,7 +15,10 @@ const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
 /// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
 pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
-    let Some(tables) = &export.dictionary else { return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned()) };
+    let Some(tables) = &export.dictionary else {
+        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+            .to_owned());
+    };
     check_tables(tables)?;
     for resource in &export.resource_profiles {
         attributes::check(tables, resource.resource.iter().flat_map(|resource| &resource.attributes))?;

@@ -36,7 +36,8 @@ const BYTES_MAX: usize = 256 << 20;
 /// Converts the profiles of all resources and scopes, in request order.
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String> {
     let Some(tables) = &export.dictionary else {
-        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to".to_owned());
+        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+            .to_owned());
     };
     let known = Attributes::new(tables)?;
     let mut decoded = DecodedBody::default();
@@ -55,7 +56,9 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String
         for scope in &resource.scope_profiles {
             let of_scope = scope.scope.as_ref().map_or(&[][..], |scope| &scope.attributes);
             if attributes.len() + of_scope.len() > ATTRIBUTES_MAX {
-                return Err(format!("an OTLP resource and its scope together exceed the limit of {ATTRIBUTES_MAX} attributes: send fewer attributes"));
+                return Err(format!(
+                    "an OTLP resource and its scope together exceed the limit of {ATTRIBUTES_MAX} attributes: send fewer attributes"
+                ));
             }
             let of_resource = attributes::labels(tables, attributes);
             let default = service_name(&of_resource);

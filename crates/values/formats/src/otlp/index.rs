@@ -5,7 +5,9 @@
 pub(super) fn check_index(what: &str, index: i32, length: usize) -> Result<(), String> {
     match usize::try_from(index) {
         Ok(index) if index == 0 || index < length => Ok(()),
-        _ => Err(format!("{what} {index} is out of range: the table that it refers to in the OTLP request has {length} entries")),
+        _ => Err(format!(
+            "{what} {index} is out of range: the table that it refers to in the OTLP request has {length} entries"
+        )),
     }
 }
 

@@ -46,7 +46,11 @@ impl ProfileKind {
         profile: &Profile,
         cpu_times: &CpuProfileTimes,
     ) -> Result<Self, String> {
-        let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).ok_or("sample type is missing: each OTLP profile must set `sample_type`")?;
+        let sample = profile
+            .sample_type
+            .as_ref()
+            .map(|of| texts(tables, of))
+            .ok_or("sample type is missing: each OTLP profile must set `sample_type`")?;
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
         if sample.0 == "samples" && sample.1 == "count" && cpu_times.0.contains(&profile.time_unix_nano) {

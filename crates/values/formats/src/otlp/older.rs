@@ -226,7 +226,8 @@ fn sample7(
 ) -> Result<Sample, String> {
     let range = usize::try_from(sample.locations_start_index).ok().zip(usize::try_from(sample.locations_length).ok());
     let range = range.and_then(|(start, length)| profile.location_indices.get(start..start.checked_add(length)?));
-    let range = range.ok_or("a sample of an OTLP 1.7 profile refers to a range outside the profile's `location_indices`")?;
+    let range =
+        range.ok_or("a sample of an OTLP 1.7 profile refers to a range outside the profile's `location_indices`")?;
     *locations += range.len();
     if *locations > LOCATIONS_MAX {
         return Err(format!("the samples have more than {LOCATIONS_MAX} locations in total: send smaller requests"));

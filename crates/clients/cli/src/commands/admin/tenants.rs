@@ -196,7 +196,10 @@ impl Remove {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
         let mut failures = 0;
         while self.wait && Tenant::deserialize(&tenant)?.row.state != TenantState::Removed {
-            Tenant::deserialize(&tenant)?.row.removal.context("the tenant was not removed: another operator has undone the removal")?;
+            Tenant::deserialize(&tenant)?
+                .row
+                .removal
+                .context("the tenant was not removed: another operator has undone the removal")?;
             SystemClock::shared().sleep(backoff.next_pause()).await;
             match api.get(&path, &[]).await {
                 // The server may be restarting.

@@ -79,8 +79,9 @@ impl Usage {
         self.api.print(&report["rows"], &Vec::from_iter(keys.into_iter().flatten().chain(FIGURES)))?;
         // Report a failed recount only after printing the rows, so that one tenant's failure does not block billing for
         // the others.
-        counted
-            .context("some rows are estimates, because the newest profiles could not be counted (--quick skips that count)")
+        counted.context(
+            "some rows are estimates, because the newest profiles could not be counted (--quick skips that count)",
+        )
     }
 }
 

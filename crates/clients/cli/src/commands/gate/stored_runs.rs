@@ -86,7 +86,9 @@ impl<'a> StoredRuns<'a> {
     /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
     /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = list_kinds(&self.queries.stored_types().await?).pop().context("cannot compare the builds: their profile files have no samples")?;
+        let kind = list_kinds(&self.queries.stored_types().await?)
+            .pop()
+            .context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
     }
 
@@ -106,7 +108,12 @@ impl<'a> StoredRuns<'a> {
                     continue;
                 };
                 let has_same_unit = setup.unit.is_empty() || setup.unit == report.unit;
-                ensure!(has_same_unit, "cannot compare different units: {path} has values in {}, but other files in {}", report.unit, setup.unit);
+                ensure!(
+                    has_same_unit,
+                    "cannot compare different units: {path} has values in {}, but other files in {}",
+                    report.unit,
+                    setup.unit
+                );
                 setup.unit.clone_from(&report.unit);
                 setup.profile_type.clone_from(id);
                 setup.is_state = report.total.measure == Measure::Average;

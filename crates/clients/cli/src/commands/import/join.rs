@@ -51,7 +51,10 @@ impl JointProfile {
         labels: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> anyhow::Result<()> {
         let types = merged.sample_type.len();
-        anyhow::ensure!(types <= 1, "the source server returned a merged profile with {types} sample types instead of one");
+        anyhow::ensure!(
+            types <= 1,
+            "the source server returned a merged profile with {types} sample types instead of one"
+        );
         let label: Vec<Label> = labels
             .map(|(name, value)| Label { key: self.intern(name), str: self.intern(value), ..Label::default() })
             .collect();

@@ -268,7 +268,9 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
         Format::Pprof => plain,
         other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
             Some((_, pprof)) => pprof,
-            None => return Err(FetchError::Missing(format!("the response has the format {}, not pprof", other.name()))),
+            None => {
+                return Err(FetchError::Missing(format!("the response has the format {}, not pprof", other.name())));
+            }
         },
     };
     let mut profile = Profile::decode(plain).map_err(|error| damaged(error.to_string()))?;
