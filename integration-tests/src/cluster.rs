@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use flamelake_testkit::certificates::Authority;
+use flamelake_testkit::certificates::TestCertificateAuthority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
-use flamelake_testkit::{Etcd, SkipKind, skip};
+use flamelake_testkit::{EtcdProcess, SkipKind, skip};
 
 use crate::wire::TcpProxy;
 use crate::{Client, Server, ServerOptions};
@@ -18,7 +18,7 @@ use crate::{Client, Server, ServerOptions};
 #[derive(Debug)]
 pub struct Cluster {
     /// The etcd members that hold the ring: a single one, or several that form a cluster.
-    pub etcds: Vec<Etcd>,
+    pub etcds: Vec<EtcdProcess>,
     /// The object store that holds all durable data.
     pub s3: S3Server,
     options: ServerOptions,
@@ -99,7 +99,7 @@ impl Cluster {
         disk: Option<Tmpfs>,
     ) -> anyhow::Result<Option<Self>> {
         let Some(s3) = S3Server::start(test_name, folder.path())? else { return Ok(None) };
-        let Some(etcds) = Etcd::start_several(test_name, etcds) else { return Ok(None) };
+        let Some(etcds) = EtcdProcess::start_cluster(test_name, etcds) else { return Ok(None) };
         Ok(Some(Self::from_parts(etcds, s3, folder, disk, options.flag("storage.s3.insecure=true"))))
     }
 
@@ -108,13 +108,13 @@ impl Cluster {
     pub fn prepare_with_tls(
         test_name: &str,
         options: ServerOptions,
-        authority: &Authority,
+        authority: &TestCertificateAuthority,
     ) -> anyhow::Result<Option<Self>> {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
         let Some(s3) = S3Server::start_with_tls(test_name, folder.path(), authority)? else { return Ok(None) };
-        let Some(etcd) = Etcd::start_with_tls(test_name, authority) else { return Ok(None) };
-        let trusted = authority.certificate();
-        let own = authority.issue("etcd-client");
+        let Some(etcd) = EtcdProcess::start_with_tls(test_name, authority) else { return Ok(None) };
+        let trusted = authority.certificate_path();
+        let own = authority.issue_certificate("etcd-client");
         let flags = [
             format!("storage.s3.tls-ca-path={}", trusted.display()),
             format!("ring.etcd.tls-ca-path={}", trusted.display()),
@@ -125,13 +125,13 @@ impl Cluster {
     }
 
     fn from_parts(
-        etcds: Vec<Etcd>,
+        etcds: Vec<EtcdProcess>,
         s3: S3Server,
         folder: tempfile::TempDir,
         disk: Option<Tmpfs>,
         options: ServerOptions,
     ) -> Self {
-        let endpoints: Vec<String> = etcds.iter().map(Etcd::endpoint).collect();
+        let endpoints: Vec<String> = etcds.iter().map(EtcdProcess::endpoint).collect();
         let flags = [
             "storage.backend=s3".to_owned(),
             format!("storage.s3.endpoint={}", s3.endpoint()),
@@ -234,7 +234,7 @@ impl Cluster {
     }
 
     /// The first etcd member, which is usually the only one.
-    pub fn etcd(&mut self) -> &mut Etcd {
+    pub fn etcd(&mut self) -> &mut EtcdProcess {
         &mut self.etcds[0]
     }
 

@@ -27,7 +27,7 @@ impl GoldenScenarios {
     /// Fails if a line of `golden-wrong.tsv` matches no recorded query.
     pub fn find(test_name: &str) -> anyhow::Result<Option<Self>> {
         let Some(folder) = shared_path(test_name, "golden") else { return Ok(None) };
-        if tools::program(test_name, "python3", &["--version"]).is_none() {
+        if tools::find_program(test_name, "python3", &["--version"]).is_none() {
             return Ok(None);
         }
         let folder = folder.canonicalize()?;

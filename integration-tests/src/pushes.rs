@@ -23,7 +23,7 @@ pub fn now_ns() -> i64 {
 
 /// Builds a gzip-compressed CPU profile from folded stacks.
 pub fn cpu_profile(folded: &str, time_ns: i64) -> Vec<u8> {
-    ProfileBuilder::cpu().folded(folded).time_ns(time_ns).gzip()
+    ProfileBuilder::cpu().folded_stacks(folded).time_ns(time_ns).gzip()
 }
 
 /// Returns `count` folded stacks with the value 1 and random function names, which cannot be compressed. Each stack takes about 120 bytes

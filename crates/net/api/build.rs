@@ -102,7 +102,7 @@ fn without_allocation(line: &str) -> String {
 
 fn method_table(descriptors: &FileDescriptorSet) -> Result<String> {
     let mut table = String::from(
-        "/// Every public method of `proto/`, in order of files and declarations.\npub const METHODS: &[Method] = &[\n",
+        "/// Every public method of `proto/`, in order of files and declarations.\npub const METHODS: &[RpcMethod] = &[\n",
     );
     for file in &descriptors.file {
         for service in &file.service {
@@ -111,7 +111,7 @@ fn method_table(descriptors: &FileDescriptorSet) -> Result<String> {
                 let level = method.options.as_ref().map(|options| options.idempotency_level()).unwrap_or_default();
                 writeln!(
                     table,
-                    "    Method {{ service: {service:?}, name: {:?}, path: {:?}, no_side_effects: {} }},",
+                    "    RpcMethod {{ service: {service:?}, name: {:?}, path: {:?}, no_side_effects: {} }},",
                     method.name(),
                     format!("/{service}/{}", method.name()),
                     level == IdempotencyLevel::NoSideEffects,

@@ -12,7 +12,7 @@ use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::{copy_folder, list_files};
 use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server, wait_until};
-use flamelake_testkit::stores::{Store, StoreKind};
+use flamelake_testkit::stores::{ObjectStoreKind, TestObjectStore};
 use serde_json::{Value, json};
 
 use crate::delete::{FLAGS, delete, wait_for_receipt};
@@ -26,8 +26,8 @@ pub(crate) fn folder(path: &Path) -> StorageSettings {
     vec![format!("storage.filesystem.dir={}", path.display())]
 }
 
-fn bucket(store: &Store) -> StorageSettings {
-    store.flags().map(str::to_owned).collect()
+fn bucket(store: &TestObjectStore) -> StorageSettings {
+    store.server_flags().map(str::to_owned).collect()
 }
 
 /// Runs `flamelake admin WORDS` on a storage and its backup, and returns the output. If the command fails, the error contains the output.
@@ -287,8 +287,8 @@ async fn compactors_export_how_the_last_backup_ended() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_copy_passes_through_every_kind_of_store() -> anyhow::Result<()> {
-    let stores =
-        [StoreKind::Azurite, StoreKind::GcsMock, StoreKind::Minio].map(|kind| Store::start("a_copy_passes", kind));
+    let stores = [ObjectStoreKind::Azurite, ObjectStoreKind::GcsMock, ObjectStoreKind::Minio]
+        .map(|kind| TestObjectStore::start("a_copy_passes", kind));
     let [Some(azure), Some(gcs), Some(s3)] = stores else { return Ok(()) };
     let server = Server::start(options()).await?;
     push(&server, "t", "shop", 3).await?;
@@ -308,7 +308,7 @@ async fn a_copy_passes_through_every_kind_of_store() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
-    let Some(minio) = Store::start("a_cluster_on_minio", StoreKind::Minio) else { return Ok(()) };
+    let Some(minio) = TestObjectStore::start("a_cluster_on_minio", ObjectStoreKind::Minio) else { return Ok(()) };
     let quick = [
         "ingester.flush-interval=2s",
         "compactor.blocks-per-merge-max=2",
@@ -321,7 +321,7 @@ async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
         return Ok(());
     };
     for name in ["a", "b"] {
-        cluster.add_with_flags(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
+        cluster.add_with_flags(name, "all", &minio.server_flags().collect::<Vec<_>>()).await?;
     }
     let clients = [cluster.client("a"), cluster.client("b")];
     let to = tempfile::tempdir()?;

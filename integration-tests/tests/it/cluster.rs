@@ -75,7 +75,7 @@ async fn a_start_without_etcd_says_what_it_waits_for() -> anyhow::Result<()> {
     }
     let body = client.get_text("/ready").await?;
     ensure!(body.starts_with("not ready: ") && body.contains("ring (etcd)"), "{body}");
-    cluster.etcd().launch();
+    cluster.etcd().restart();
     cluster.server("all-0").wait_until_ready().await?;
     push_cpu(&client, "a", "main 1", now_ns()).await?;
     expect_sum(&client, 1).await

@@ -142,8 +142,9 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
         cluster.add(name, target).await?;
     }
     let mut run = ClusterUnderLoad::with_cluster(who, cluster);
-    let leader =
-        |run: &ClusterUnderLoad| run.cluster.etcds.iter().position(flamelake_testkit::Etcd::leads).unwrap_or(0);
+    let leader = |run: &ClusterUnderLoad| {
+        run.cluster.etcds.iter().position(flamelake_testkit::EtcdProcess::is_leader).unwrap_or(0)
+    };
     run.wait_briefly().await;
     let at = leader(&run);
     run.cluster.etcds[at].kill();
@@ -152,7 +153,7 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
     run.expect_available("an ingester joined by two of three etcds").await?;
     let mut server = run.cluster.take("ingester-3").expect("it runs");
     ensure!(server.stop().await?.success(), "it leaves");
-    run.cluster.etcds[at].launch();
+    run.cluster.etcds[at].restart();
     let at = leader(&run);
     run.cluster.etcds[at].pause();
     tokio::time::sleep(MEMBER_LOSS_DELAY).await;
@@ -164,8 +165,8 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
     run.cluster.etcds[1].kill();
     tokio::time::sleep(MEMBER_LOSS_DELAY).await;
     run.expect_available("etcd without a majority").await?;
-    run.cluster.etcds[0].launch_without_waiting();
-    run.cluster.etcds[1].launch();
+    run.cluster.etcds[0].restart_without_waiting();
+    run.cluster.etcds[1].restart();
     run.expect_available("etcd is whole again").await?;
     run.finish().await
 }
@@ -173,7 +174,7 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
 #[tokio::test]
 async fn survives_clocks_that_are_off_by_minutes() -> anyhow::Result<()> {
     let who = "survives_clocks_that_are_off";
-    let Some(library) = tools::faketime(who) else { return Ok(()) };
+    let Some(library) = tools::find_libfaketime(who) else { return Ok(()) };
     let Some(mut cluster) = Cluster::prepare(who, options())? else { return Ok(()) };
     let offsets = ["+240s", "-240s", "+0s", "+120s", "-90s", "+300s", "-300s", "+60s", "-60s"];
     for ((name, target), offset) in PROCESSES.into_iter().zip(offsets) {

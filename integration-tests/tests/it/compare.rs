@@ -104,7 +104,7 @@ async fn push_pod(
     let build = |(at, seconds, cores): (i64, i64, [f64; 3])| {
         let mut profile = ProfileBuilder::cpu().time_ns(start_ns + at * SECOND).duration_ns(seconds * SECOND);
         for (name, cores) in ["parse", "encode", "log"].into_iter().zip(cores) {
-            profile = profile.folded(&format!("main;{name} {}", (cores * (seconds * SECOND) as f64).round()));
+            profile = profile.folded_stacks(&format!("main;{name} {}", (cores * (seconds * SECOND) as f64).round()));
         }
         (profile.gzip(), "")
     };

@@ -32,7 +32,7 @@ async fn a_token_is_taken_from_what_each_library_can_send() -> anyhow::Result<()
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.path().display())))
             .await?;
-    let cpu = ProfileBuilder::cpu().time_ns(now_ns() - MINUTE_NS).folded("work 1").plain();
+    let cpu = ProfileBuilder::cpu().time_ns(now_ns() - MINUTE_NS).folded_stacks("work 1").encode_uncompressed();
     let body = to_form(&[("event", b"{}".to_vec()), ("cpu.pprof", cpu)]);
     for (header, value, status) in [
         ("dd-api-key", token.to_owned(), 200),
@@ -66,7 +66,7 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
     let start = chrono::DateTime::from_timestamp_nanos(start_ns).to_rfc3339();
     let event = json!({"tags_profiler": "service:shop", "start": start}).to_string().into_bytes();
     // Replace the builder's default file name `main.go`, which would make the server treat this as a Go profile.
-    let mut bytes = profile.plain();
+    let mut bytes = profile.encode_uncompressed();
     let at = bytes.windows(7).position(|text| text == b"main.go").expect("the default file");
     bytes[at..at + 7].copy_from_slice(b"Cart.cs");
     let body = to_form(&[("event", event), ("auto.pprof", bytes)]);
@@ -92,7 +92,10 @@ async fn tags_kinds_spans_and_the_tenant_arrive() -> anyhow::Result<()> {
         |delay| profile(&[("contentions", "count"), ("delay", "nanoseconds")]).stack("lock", &[1, delay]).gzip();
     let parts = [
         ("metrics.json", b"[]".to_vec()),
-        ("profile.pprof", cpu.sample("work", &[70, 1], |sample| _ = sample.number("span id", -2)).plain()),
+        (
+            "profile.pprof",
+            cpu.sample("work", &[70, 1], |sample| _ = sample.numeric_label("span id", -2)).encode_uncompressed(),
+        ),
         ("delta-block.pprof", locks(5)),
         ("delta-mutex.pprof", locks(6)),
         ("event", br#"{"tags_profiler": "service:shop,version:1:2,profile_seq:7"}"#.to_vec()),

@@ -87,7 +87,9 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<BTreeMap<Stri
 
 #[tokio::test]
 async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
-    let Some(python) = tools::python_with("duckdb_sees_what_the_api_answers", "duckdb") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module("duckdb_sees_what_the_api_answers", "duckdb") else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new()).await?;
     let mut pushed: BTreeMap<String, i64> = BTreeMap::new();
     for round in 0..3 {
@@ -125,7 +127,9 @@ async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_lines_of_the_documentation_work() -> anyhow::Result<()> {
-    let Some(python) = tools::python_with("the_lines_of_the_documentation_work", "duckdb") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module("the_lines_of_the_documentation_work", "duckdb") else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new()).await?;
     push_round(&server, 0).await?;
     server.flush().await?;

@@ -259,10 +259,10 @@ async fn a_finding_and_its_evidence_name_the_caller_of_a_little_known_library() 
             let samples = |count: i64| [count * 3000 * 10_000_000];
             let own = ["parse", "save", "price"]
                 .into_iter()
-                .fold(ProfileBuilder::cpu().file("shop/order.go"), |all, step| {
+                .fold(ProfileBuilder::cpu().source_file("shop/order.go"), |all, step| {
                     all.stack(&format!("main.main;shop.{step}"), &samples(2))
                 });
-            own.file("example.org/rules@v1.2.0/run.go")
+            own.source_file("example.org/rules@v1.2.0/run.go")
                 .stack("main.main;shop.price;example.org/rules.Run", &samples(library_cost))
         };
         push_cells(

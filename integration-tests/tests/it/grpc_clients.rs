@@ -112,7 +112,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn grpcurl_lists_describes_and_calls() -> anyhow::Result<()> {
-    let Some(grpcurl) = tools::program("grpcurl_lists_describes_and_calls", "grpcurl", &["-version"]) else {
+    let Some(grpcurl) = tools::find_program("grpcurl_lists_describes_and_calls", "grpcurl", &["-version"]) else {
         return Ok(());
     };
     let server = Server::start(ServerOptions::new()).await?;

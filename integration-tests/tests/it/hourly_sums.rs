@@ -39,7 +39,7 @@ async fn run_shop(server: &Server, start_ms: i64, hours: i64) -> anyhow::Result<
         let profile = |minute: i64| {
             let time_ms = start_ms + minute * MINUTE_MS + minute / 60 % 2;
             let profile = ProfileBuilder::cpu().stack("main;work", &[cores * 60_000_000_000]);
-            (profile.time_ns(time_ms * 1_000_000).duration_ns(60_000_000_000).plain(), "")
+            (profile.time_ns(time_ms * 1_000_000).duration_ns(60_000_000_000).encode_uncompressed(), "")
         };
         let labels = [
             ("__name__", "process_cpu"),
@@ -230,7 +230,7 @@ async fn a_year_of_sums_does_not_expire_unseen() -> anyhow::Result<()> {
     let stacks = (0..40_000_u64).map(|at| format!("main;{:x}", at.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
     let large = stacks.fold(ProfileBuilder::cpu(), |profile, stack| profile.stack(&stack, &[1])).time_ns(now_ns());
     let labels = [("__name__", "process_cpu"), ("service_name", "large")];
-    push(&server.client(), &push_request(&labels, vec![(large.plain(), "")])).await??;
+    push(&server.client(), &push_request(&labels, vec![(large.encode_uncompressed(), "")])).await??;
     server.flush().await?;
     for flags in ["retention-period=30d", "retention-period=30d hourly-retention-period=35d"] {
         restart(&mut server, flags).await?;
@@ -257,7 +257,7 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
                 total += value;
             }
             let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", &pod.to_string())];
-            push(&server.client(), &push_request(&labels, vec![(profile.plain(), "")])).await??;
+            push(&server.client(), &push_request(&labels, vec![(profile.encode_uncompressed(), "")])).await??;
         }
         server.flush().await?;
     }
@@ -268,8 +268,10 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
     server.set_flags(&["retention-period=2d", "hourly-retention-period=400d"].map(str::to_owned));
     server.launch().await?;
     let labels = [("__name__", "process_cpu"), ("service_name", "new")];
-    let request =
-        push_request(&labels, vec![(ProfileBuilder::cpu().stack("main", &[1]).time_ns(now_ns()).plain(), "")]);
+    let request = push_request(
+        &labels,
+        vec![(ProfileBuilder::cpu().stack("main", &[1]).time_ns(now_ns()).encode_uncompressed(), "")],
+    );
     wait_until("room for a push", async || Ok(push(&server.client(), &request).await?.is_ok())).await?;
     let read = reading(&server, "", days_ago(15), days_ago(5)).await?;
     ensure!(read["total"]["sum"] == total && read["total"]["profiles"] == 160 && says(&read, "whole hours"), "{read}");

@@ -90,7 +90,7 @@ async fn each_session_counts_once_and_large_files_are_stored() -> anyhow::Result
 async fn only_the_compiler_sees_type_arguments() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let profile =
-        ProfileBuilder::cpu().time_ns(now_ns()).folded("main;Mix[go.shape.int] 1\nmain;Mix[go.shape.string] 2");
+        ProfileBuilder::cpu().time_ns(now_ns()).folded_stacks("main;Mix[go.shape.int] 1\nmain;Mix[go.shape.string] 2");
     let labels = [("__name__", "process_cpu"), ("service_name", "s"), ("pyroscope_spy", "gospy")];
     push(&server.client(), &push_request(&labels, vec![(profile.gzip(), "")])).await??;
     for _ in ["head", "block"] {

@@ -55,7 +55,7 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
             for at in 0..PROFILES {
                 let time = start + at * (AGO / PROFILES);
                 let stacks = stacks(service, &mut random, is_worse);
-                let of = |builder: ProfileBuilder| builder.file("shop/server.go").time_ns(time);
+                let of = |builder: ProfileBuilder| builder.source_file("shop/server.go").time_ns(time);
                 let profile =
                     stacks.iter().fold(of(ProfileBuilder::cpu().duration_ns(10 * SECOND)), |all, (stack, cost)| {
                         all.stack(stack, &[*cost])

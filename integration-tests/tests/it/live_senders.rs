@@ -115,7 +115,7 @@ fn clients_dir() -> anyhow::Result<PathBuf> {
 /// Returns whether `program` can be run and the SDK at `sdk` exists, and otherwise reports a skip. `make test` installs the SDK with
 /// `installer`.
 fn has_sdk(who: &str, program: &str, installer: &str, sdk: &Path) -> bool {
-    if tools::program(who, program, &["--version"]).is_none() {
+    if tools::find_program(who, program, &["--version"]).is_none() {
         return false;
     }
     let is_installed = sdk.exists();
@@ -191,7 +191,7 @@ async fn the_java_agent_pushes() -> anyhow::Result<()> {
 /// Builds the program in `clients/go`. If Go is missing or the build fails, reports a skip and returns `None`.
 fn go_client() -> anyhow::Result<Option<PathBuf>> {
     let who = "the_go_sdk_pushes";
-    let Some(go) = tools::program(who, "go", &["version"]) else { return Ok(None) };
+    let Some(go) = tools::find_program(who, "go", &["version"]) else { return Ok(None) };
     let binary = clients_dir()?.join("goclient");
     let built = Command::new(go).args(["build", "-o"]).arg(&binary).arg(".").current_dir(client("go")).output()?;
     if !built.status.success() {

@@ -62,7 +62,9 @@ fn parse_output(output: &Output) -> anyhow::Result<Value> {
 
 #[tokio::test]
 async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
-    let Some(python) = tools::python_with("assistants_see_what_their_token_allows", "mcp") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module("assistants_see_what_their_token_allows", "mcp") else {
+        return Ok(());
+    };
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
     let [query_a, query_b, push_a, push_b] =
@@ -121,7 +123,9 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
-    let Some(python) = tools::python_with("an_assistant_reads_files_without_a_server", "mcp") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module("an_assistant_reads_files_without_a_server", "mcp") else {
+        return Ok(());
+    };
     let folder = tempfile::tempdir()?;
     let file = |name: &str, folded: &str| {
         let path = folder.path().join(name);

@@ -35,7 +35,7 @@ fn inlining_report(program: &Path, profile: Option<&str>) -> anyhow::Result<Stri
 #[tokio::test]
 async fn go_inlines_what_our_profile_says_is_hot() -> anyhow::Result<()> {
     let who = "go_inlines_what_our_profile_says_is_hot";
-    if tools::program(who, "go", &["version"]).is_none() {
+    if tools::find_program(who, "go", &["version"]).is_none() {
         return Ok(());
     }
     let folder = tempfile::tempdir()?;

@@ -42,7 +42,7 @@ async fn a_file_says_when_its_data_were_taken() -> anyhow::Result<()> {
         let profile = ProfileBuilder::cpu().time_ns(at).duration_ns(10 * SECOND).sample("main;a", &[1], |s| {
             s.label("thread", "1");
         });
-        store(&server, "shop", "process_cpu", profile.folded("main;b 2").gzip()).await?;
+        store(&server, "shop", "process_cpu", profile.folded_stacks("main;b 2").gzip()).await?;
     }
     for _ in ["head", "block"] {
         let file = file(&server, "shop").await?;
@@ -58,9 +58,9 @@ async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()>
     let server = Server::start(ServerOptions::new()).await?;
     // The mapping claims to have functions, but its locations have none.
     let native = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, true).time_ns(now_ns());
-    store(&server, "native", "process_cpu", native.folded("@0x1100;@0x1200 3\n@0x1100 1").gzip()).await?;
+    store(&server, "native", "process_cpu", native.folded_stacks("@0x1100;@0x1200 3\n@0x1100 1").gzip()).await?;
     let mixed = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, false).time_ns(now_ns());
-    store(&server, "mixed", "process_cpu", mixed.folded("@0x1100;main;@0x1200 5").gzip()).await?;
+    store(&server, "mixed", "process_cpu", mixed.folded_stacks("@0x1100;main;@0x1200 5").gzip()).await?;
     for place in ["head", "block"] {
         let client = server.client();
         let tree = query_cpu_tree(&client, r#"{service_name="native"}"#, TimeRange::around_now()).await?;
@@ -96,7 +96,9 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
         let expected = columns.last().copied().unwrap_or_default();
         let plain = gunzip(&std::fs::read(files.join(name))?);
         let service = format!("file{number}");
-        store(&server, &service, "n", [plain, wire::int(9, now_ns())].concat()).await.context(name.to_owned())?;
+        store(&server, &service, "n", [plain, wire::varint_field(9, now_ns())].concat())
+            .await
+            .context(name.to_owned())?;
         let totals = expected.trim_start_matches("totals: ").split(';').next().unwrap_or_default();
         let selector = format!("{{service_name={service:?}}}");
         for total in totals.split(", ") {

@@ -61,7 +61,7 @@ fn configuration(locations: &str, port: u16) -> String {
 
 #[tokio::test]
 async fn routes_work_below_a_path() -> anyhow::Result<()> {
-    let Some(program) = tools::program(WHO, "nginx", &["-v"]) else { return Ok(()) };
+    let Some(program) = tools::find_program(WHO, "nginx", &["-v"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = Server::start(ServerOptions::new().flag("server.path-prefix=/kept")).await?;
     let url = server.url();
@@ -108,7 +108,9 @@ async fn expect_web_ui(base: &str) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
-    let Some(program) = tools::program("users_of_a_proxy_are_not_operators", "nginx", &["-v"]) else { return Ok(()) };
+    let Some(program) = tools::find_program("users_of_a_proxy_are_not_operators", "nginx", &["-v"]) else {
+        return Ok(());
+    };
     let folder = tempfile::tempdir()?;
     let server = Server::start(ServerOptions::new()).await?;
     let url = server.url();

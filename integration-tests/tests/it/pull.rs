@@ -27,7 +27,7 @@ impl Drop for Service {
 
 /// Builds and starts a Go service, and returns it with its URL. If Go is missing, reports a skip and returns `None`.
 fn service() -> anyhow::Result<Option<(Service, String)>> {
-    let Some(go) = tools::program("what_curl_pulls_is_pushed", "go", &["version"]) else { return Ok(None) };
+    let Some(go) = tools::find_program("what_curl_pulls_is_pushed", "go", &["version"]) else { return Ok(None) };
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("gopull");
     let sources = flamelake_testkit::package_dir().join("clients/go-pull");

@@ -154,7 +154,7 @@ async fn tables_are_exact_whatever_the_limit_on_nodes() -> anyhow::Result<()> {
     let small = (0..600).map(|at| format!("main;h{};g{};malloc 10\n", at / 6, at % 6));
     let folded = small.collect::<String>()
         + "main;big 4500\nmain;walk;walk;walk 30\nmain;walk;visit;walk;leaf 7\nmain;walk;visit 2";
-    minutes.push(["process_cpu", "wide", "a"], 0, 10, ProfileBuilder::cpu().folded(&folded)).await?;
+    minutes.push(["process_cpu", "wide", "a"], 0, 10, ProfileBuilder::cpu().folded_stacks(&folded)).await?;
     let top = minutes.get("?query=cpu&include=functions,tree&maxNodes=3&limit=3").await?;
     ensure!(lines(&top["functions"], &["/function", "/self/sum"]) == ["malloc 6000", "big 4500", "walk 30"], "{top}");
     ensure!(

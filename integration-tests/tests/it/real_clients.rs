@@ -40,11 +40,11 @@ time.sleep(1)
 
 #[tokio::test]
 async fn the_python_sdk_pushes() -> anyhow::Result<()> {
-    if !tools::has_real_clock("the_python_sdk_pushes") {
+    if !tools::has_real_clock_or_skip("the_python_sdk_pushes") {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
-    let Some(python) = tools::python_with("the_python_sdk_pushes", "pyroscope") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module("the_python_sdk_pushes", "pyroscope") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let script = folder.path().join("busy.py");
     fs::write(&script, BUSY)?;
@@ -101,7 +101,7 @@ async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
-    if tools::program("go_tool_pprof_reads_what_is_merged", "go", &["version"]).is_none() {
+    if tools::find_program("go_tool_pprof_reads_what_is_merged", "go", &["version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -129,7 +129,7 @@ async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn curl_asks() -> anyhow::Result<()> {
-    if tools::program("curl_asks", "curl", &["--version"]).is_none() {
+    if tools::find_program("curl_asks", "curl", &["--version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

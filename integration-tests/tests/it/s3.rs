@@ -8,9 +8,9 @@ use flamelake_integration_tests::bad_s3::{FaultyS3Proxy, Quirk};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::random_stacks;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
-use flamelake_testkit::Etcd;
+use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
-use flamelake_testkit::s3_without_create::S3WithoutCreate;
+use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
 
 /// Returns options for a server that stores all its data in the S3 server at `endpoint`.
 pub(crate) fn options(endpoint: &str) -> ServerOptions {
@@ -66,8 +66,8 @@ async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Resu
     let who = "a_store_that_overwrites";
     let folder = tempfile::tempdir()?;
     let Some(s3) = S3Server::start(who, folder.path())? else { return Ok(()) };
-    let Some(etcd) = Etcd::start(who) else { return Ok(()) };
-    let proxy = S3WithoutCreate::before(&s3.endpoint())?;
+    let Some(etcd) = EtcdProcess::start(who) else { return Ok(()) };
+    let proxy = S3ProxyWithoutConditionalCreate::start_in_front_of(&s3.endpoint())?;
     let refused = Server::start(options(proxy.endpoint())).await.err().map(|error| error.to_string());
     ensure!(refused.as_ref().is_some_and(|text| text.contains("set log.arbiter: etcd")), "{refused:?}");
 

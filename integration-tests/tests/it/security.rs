@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_cpu, push_request, server};
-use flamelake_testkit::certificates::Authority;
+use flamelake_testkit::certificates::TestCertificateAuthority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server};
 use flamelake_testkit::tools;
 use serde_json::json;
@@ -333,14 +333,15 @@ async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
 }
 
 /// Starts a server whose public port uses TLS, with a certificate issued by `authority`.
-async fn tls_server(folder: &Path, authority: &Authority) -> anyhow::Result<Server> {
-    let own = authority.issue("own");
+async fn tls_server(folder: &Path, authority: &TestCertificateAuthority) -> anyhow::Result<Server> {
+    let own = authority.issue_certificate("own");
     let flags = [
         format!("server.http-tls-cert-path={}", own.certificate.display()),
         format!("server.http-tls-key-path={}", own.key.display()),
         format!("storage.filesystem.dir={}", folder.join("data").display()),
     ];
-    Server::start(ServerOptions::new().flags(flags.iter().map(String::as_str)).https(&authority.certificate())).await
+    Server::start(ServerOptions::new().flags(flags.iter().map(String::as_str)).https(&authority.certificate_path()))
+        .await
 }
 
 /// Runs `openssl s_client` with these arguments. Returns the negotiated protocol and cipher, or `None` if the handshake failed.
@@ -381,8 +382,8 @@ fn old_hello(minor: u8) -> Vec<u8> {
 #[tokio::test]
 async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -> anyhow::Result<()> {
     let who = "only_tls_1_2_and_1_3";
-    let Some(authority) = Authority::new(who) else { return Ok(()) };
-    let Some(openssl) = tools::program(who, "openssl", &["version"]) else { return Ok(()) };
+    let Some(authority) = TestCertificateAuthority::new(who) else { return Ok(()) };
+    let Some(openssl) = tools::find_program(who, "openssl", &["version"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = tls_server(folder.path(), &authority).await?;
     ensure!(server.client().get_status("/ready").await? == 200);
@@ -426,7 +427,7 @@ async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -
 
 #[tokio::test]
 async fn a_certificate_tells_when_it_ends_and_a_new_one_at_once() -> anyhow::Result<()> {
-    let Some(authority) = Authority::new("a_certificate_tells_when_it_ends") else { return Ok(()) };
+    let Some(authority) = TestCertificateAuthority::new("a_certificate_tells_when_it_ends") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = tls_server(folder.path(), &authority).await?;
     let expiry = async || {
@@ -441,7 +442,7 @@ async fn a_certificate_tells_when_it_ends_and_a_new_one_at_once() -> anyhow::Res
     ensure!((first - now() - two_days).abs() < 600.0, "{first}");
     // Expiry times have a resolution of one second, so wait for the new certificate to get a different one.
     tokio::time::sleep(Duration::from_millis(1100)).await;
-    authority.issue("own");
+    authority.issue_certificate("own");
     while expiry().await? == first {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

@@ -450,8 +450,9 @@ async fn several_tenants_are_grouped_and_filtered_by_their_label() -> anyhow::Re
                 .stack(&format!("main;of_{tenant}"), &[6_000_000_000])
                 .time_ns((now_ns() / 60_000_000_000 - minute) * 60_000_000_000)
         };
-        let profiles =
-            (5..15).map(|minute| (profile(minute).duration_ns(seconds * 1_000_000_000).plain(), "")).collect();
+        let profiles = (5..15)
+            .map(|minute| (profile(minute).duration_ns(seconds * 1_000_000_000).encode_uncompressed(), ""))
+            .collect();
         let request = flamelake_integration_tests::push_request(
             &[("__name__", "process_cpu"), ("service_name", "shop")],
             profiles,

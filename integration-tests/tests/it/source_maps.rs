@@ -203,7 +203,8 @@ async fn the_list_says_whether_a_map_is_used_and_why_not() -> anyhow::Result<()>
     }
     // The Node.js SDK of Pyroscope sends names of this form, and no columns.
     let path = "/ingest?name=shop{version=2}&spyName=nodespy&format=pprof";
-    let profile = ProfileBuilder::cpu().file("/app/shop.js").folded("/app/shop.js:c:1 1").time_ns(now_ns()).gzip();
+    let profile =
+        ProfileBuilder::cpu().source_file("/app/shop.js").folded_stacks("/app/shop.js:c:1 1").time_ns(now_ns()).gzip();
     ensure!(server.client().post(path, &[], profile).await?.0 == 200);
     let expected = [
         (1, true, ""),

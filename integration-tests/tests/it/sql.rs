@@ -137,7 +137,7 @@ fn live_blocks(server: &Server, python: &Path) -> anyhow::Result<String> {
 #[tokio::test]
 async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     let who = "sql_answers_what_the_api_answers";
-    let Some(python) = tools::python_with(who, "duckdb") else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module(who, "duckdb") else { return Ok(()) };
     let options = ServerOptions::new().flags(["compactor.blocks-per-merge-max=3", "catalog.delete-delay=1h"]);
     let mut server = Server::prepare(options)?;
     server.set_flags(&["compactor.compaction-interval=1h".to_owned()]);
@@ -205,8 +205,8 @@ fn typed(script: &Path, python: &Path, server: &Server, keys: &str) -> anyhow::R
 #[tokio::test]
 async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> anyhow::Result<()> {
     let who = "what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements";
-    let Some(python) = tools::python_with(who, "duckdb") else { return Ok(()) };
-    let Some(script) = tools::program(who, "script", &["--version"]) else { return Ok(()) };
+    let Some(python) = tools::find_python_with_module(who, "duckdb") else { return Ok(()) };
+    let Some(script) = tools::find_program(who, "script", &["--version"]) else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     push_cpu(&server.client(), "just-now", "main 1", now_ns()).await?;
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());

@@ -11,7 +11,7 @@ use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::{push, push_cpu};
 use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
-use flamelake_testkit::{package_dir, rounds, seeded_rng, shared_path, tools};
+use flamelake_testkit::{iteration_count, package_dir, seeded_rng, shared_path, tools};
 use prost::Message as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
@@ -94,7 +94,7 @@ fn ensure_same(ours: &Table, theirs: &Table, what: &str) -> anyhow::Result<()> {
 /// Compares the server's filtered results with those of `go tool pprof`. That tool reads only pprof files, so it gets the server's
 /// unfiltered export of each file.
 async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()> {
-    if tools::program(who, "go", &["version"]).is_none() {
+    if tools::find_program(who, "go", &["version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -115,7 +115,7 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             .flat_map(|name| name.split(|char: char| !char.is_ascii_alphabetic()))
             .filter(|word| word.len() > 2)
             .collect();
-        for round in 0..rounds(6, 60) {
+        for round in 0..iteration_count(6, 60) {
             if round == 3 {
                 server.flush().await?;
             }

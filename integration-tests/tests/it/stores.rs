@@ -4,7 +4,7 @@
 use anyhow::ensure;
 use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Server, ServerOptions, wait_until};
-use flamelake_testkit::stores::{Store, StoreKind};
+use flamelake_testkit::stores::{ObjectStoreKind, TestObjectStore};
 
 const KILLS: usize = 2;
 /// How many pushes must be acknowledged before each flush and each kill.
@@ -15,8 +15,8 @@ async fn push_more(pushers: &BackgroundPushers) -> anyhow::Result<()> {
     wait_until("pushes", async || Ok(pushers.ledger().acknowledged_count() >= goal)).await
 }
 
-async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
-    let Some(store) = Store::start(who, kind) else { return Ok(()) };
+async fn keeps_the_ledger(who: &str, kind: ObjectStoreKind) -> anyhow::Result<()> {
+    let Some(store) = TestObjectStore::start(who, kind) else { return Ok(()) };
     let quick = [
         "log.flush-interval=100ms",
         "ingester.retain-after-commit=1s",
@@ -24,8 +24,11 @@ async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
         "compactor.blocks-per-merge-max=2",
     ];
     // Pods often have `SERVICE_ACCOUNT` set. The Google Cloud Storage client must not mistake its value for the path of a key file.
-    let options =
-        ServerOptions::new().high_rate_limits().flags(store.flags()).flags(quick).env("SERVICE_ACCOUNT", "default");
+    let options = ServerOptions::new()
+        .high_rate_limits()
+        .flags(store.server_flags())
+        .flags(quick)
+        .env("SERVICE_ACCOUNT", "default");
     let mut server = Server::start(options).await?;
     let pushers = BackgroundPushers::start(&server, 3);
     for _ in 0..KILLS {
@@ -47,7 +50,7 @@ async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
 
     let log = server.log();
     ensure!(log.contains("checking the object store"), "{log}");
-    ensure!(log.contains("the bucket keeps old versions:") == (kind == StoreKind::MinioVersioned), "{log}");
+    ensure!(log.contains("the bucket keeps old versions:") == (kind == ObjectStoreKind::MinioVersioned), "{log}");
     ensure!(!server.data_folder().exists(), "nothing is written to the machine");
     let logged_errors = server.logged_errors();
     ensure!(logged_errors.is_empty(), "{logged_errors:#?}");
@@ -56,20 +59,20 @@ async fn keeps_the_ledger(who: &str, kind: StoreKind) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn minio_keeps_the_ledger() -> anyhow::Result<()> {
-    keeps_the_ledger("minio_keeps_the_ledger", StoreKind::Minio).await
+    keeps_the_ledger("minio_keeps_the_ledger", ObjectStoreKind::Minio).await
 }
 
 #[tokio::test]
 async fn minio_with_versioning_keeps_the_ledger() -> anyhow::Result<()> {
-    keeps_the_ledger("minio_with_versioning_keeps_the_ledger", StoreKind::MinioVersioned).await
+    keeps_the_ledger("minio_with_versioning_keeps_the_ledger", ObjectStoreKind::MinioVersioned).await
 }
 
 #[tokio::test]
 async fn azurite_keeps_the_ledger() -> anyhow::Result<()> {
-    keeps_the_ledger("azurite_keeps_the_ledger", StoreKind::Azurite).await
+    keeps_the_ledger("azurite_keeps_the_ledger", ObjectStoreKind::Azurite).await
 }
 
 #[tokio::test]
 async fn the_gcs_mock_keeps_the_ledger() -> anyhow::Result<()> {
-    keeps_the_ledger("the_gcs_mock_keeps_the_ledger", StoreKind::GcsMock).await
+    keeps_the_ledger("the_gcs_mock_keeps_the_ledger", ObjectStoreKind::GcsMock).await
 }

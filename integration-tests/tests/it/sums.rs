@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
-use flamelake_testkit::{ProfileBuilder, rounds, seeded_rng};
+use flamelake_testkit::{ProfileBuilder, iteration_count, seeded_rng};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -49,7 +49,7 @@ async fn send(servers: &[Server], profiles: &[Pushed], with_states: bool) -> any
                     extras.label("route", "save");
                 }
             });
-        (profile.time_ns(it.time_ms * 1_000_000).duration_ns(it.duration_ms * 1_000_000).plain(), "")
+        (profile.time_ns(it.time_ms * 1_000_000).duration_ns(it.duration_ms * 1_000_000).encode_uncompressed(), "")
     };
     for server in servers {
         for own in profiles.chunk_by(|one, next| (one.service, one.pod) == (next.service, next.pod)) {
@@ -79,7 +79,7 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
         (r#"service_name="mixed""#, |it| it.service == "mixed"),
         (r#"pod=~"1|2""#, |it| [1, 2].contains(&it.pod)),
     ];
-    for _ in 0..rounds(60, 600) {
+    for _ in 0..iteration_count(60, 600) {
         let mut reach =
             || [random.random_range(HOUR_MS..2 * HOUR_MS), HOUR_MS, DAY_MS / 2, 9 * DAY_MS][random.random_range(0..4)];
         let from_ms = midnight_ms - reach();
@@ -215,7 +215,7 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     servers[0].launch().await?;
     wait_until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
 
-    for _ in 0..rounds(80, 800) {
+    for _ in 0..iteration_count(80, 800) {
         let kind = [CPU, "level:cpu:nanoseconds:cpu:nanoseconds"].choose(random).context("type")?;
         let selector = ["", r#"service_name="steady""#, r#"service_name="mixed",route="save""#, r#"version="b""#]
             .choose(random)

@@ -8,15 +8,15 @@ use anyhow::ensure;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server};
-use flamelake_testkit::certificates::Authority;
+use flamelake_testkit::certificates::TestCertificateAuthority;
 
 /// The TLS files that all processes of a test are configured with. The tests replace their contents.
 const FILES: [&str; 3] = ["ca.pem", "own.pem", "own.key"];
 
 /// Writes the CA certificate, and a newly issued certificate with its key, to `FILES` in `folder`.
-fn install(folder: &Path, authority: &Authority, name: &str) -> anyhow::Result<()> {
-    let own = authority.issue(name);
-    for (file, from) in FILES.iter().zip([authority.certificate(), own.certificate, own.key]) {
+fn install(folder: &Path, authority: &TestCertificateAuthority, name: &str) -> anyhow::Result<()> {
+    let own = authority.issue_certificate(name);
+    for (file, from) in FILES.iter().zip([authority.certificate_path(), own.certificate, own.key]) {
         std::fs::copy(from, folder.join(file))?;
     }
     Ok(())
@@ -45,8 +45,8 @@ async fn sum(client: &Client) -> anyhow::Result<i64> {
 #[tokio::test]
 async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs() -> anyhow::Result<()> {
     let who = "a_cluster_speaks_tls_everywhere";
-    let Some(first) = Authority::new(who) else { return Ok(()) };
-    let Some(second) = Authority::new(who) else { return Ok(()) };
+    let Some(first) = TestCertificateAuthority::new(who) else { return Ok(()) };
+    let Some(second) = TestCertificateAuthority::new(who) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     install(folder.path(), &first, "first")?;
     let Some(mut cluster) = Cluster::prepare_with_tls(who, options(folder.path()), &first)? else { return Ok(()) };
@@ -62,8 +62,8 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     // Switch to a second CA. Open connections keep working, and new ones must trust the new CA.
     let url = cluster.server("rest").url();
     install(folder.path(), &second, "second")?;
-    let old = first.certificate();
-    let new = second.certificate();
+    let old = first.certificate_path();
+    let new = second.certificate_path();
     while Client::with_ca_certificates(&url, &new)?.get_status("/ready").await.is_err() {
         ensure!(sum(&client).await? == 3, "an open connection was cut");
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -95,7 +95,7 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
 
 #[tokio::test]
 async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> {
-    let Some(authority) = Authority::new("a_broken_certificate") else { return Ok(()) };
+    let Some(authority) = TestCertificateAuthority::new("a_broken_certificate") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     install(folder.path(), &authority, "first")?;
     let server = Server::start(options(folder.path())).await?;
@@ -105,7 +105,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
     };
     ensure!(!bad().await?);
     // Install a key that does not match the certificate, as the server may see it between the writes of the two files.
-    std::fs::copy(authority.issue("second").key, folder.path().join("own.key"))?;
+    std::fs::copy(authority.issue_certificate("second").key, folder.path().join("own.key"))?;
     while !bad().await? {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -129,10 +129,10 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
 
 #[tokio::test]
 async fn the_commands_speak_tls() -> anyhow::Result<()> {
-    let Some(authority) = Authority::new("the_commands_speak_tls") else { return Ok(()) };
+    let Some(authority) = TestCertificateAuthority::new("the_commands_speak_tls") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     install(folder.path(), &authority, "first")?;
-    let own = authority.issue("person");
+    let own = authority.issue_certificate("person");
     let both = folder.path().join("person.pem");
     std::fs::write(&both, [std::fs::read(own.certificate)?, std::fs::read(own.key)?].concat())?;
     let flags = [format!("server.http-tls-client-ca={}", folder.path().join("ca.pem").display())];

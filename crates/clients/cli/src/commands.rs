@@ -30,7 +30,7 @@ mod watch;
 use clap::{Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 
-pub use self::ui::ServerCommand;
+pub use self::ui::ServerCommandBuilder;
 use crate::output::terminal::print;
 
 /// The commands that talk to a server.
@@ -39,7 +39,7 @@ use crate::output::terminal::print;
     name = "flamelake",
     about = "Commands that use a Flamelake server. Without a command, flamelake starts a server."
 )]
-pub struct Commands {
+pub struct CliCommand {
     #[command(subcommand)]
     command: Command,
 }
@@ -106,9 +106,9 @@ enum Command {
     Admin(admin::Admin),
 }
 
-impl Commands {
+impl CliCommand {
     /// Parses the arguments after `flamelake`. Exits the process if they are invalid or request help.
-    pub fn read(arguments: &[String]) -> Self {
+    pub fn parse_or_exit(arguments: &[String]) -> Self {
         Self::parse_from(std::iter::once("flamelake").chain(arguments.iter().map(String::as_str)))
     }
 
@@ -125,13 +125,13 @@ impl Commands {
     }
 
     /// Runs the command. The future is boxed, because a crate that awaits an `async fn` compiles all of it again.
-    pub fn run(self, server: ServerCommand) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    pub fn run(self, server: ServerCommandBuilder) -> LocalBoxFuture<'static, anyhow::Result<()>> {
         Box::pin(self.command.run(server))
     }
 }
 
 impl Command {
-    async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+    async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         match self {
             Self::Demo(demo) => Box::pin(demo.run(server)).await,
             Self::Push(push) => push.run().await,
@@ -171,6 +171,6 @@ mod tests {
 
     #[test]
     fn the_command_line_is_sound() {
-        Commands::command().debug_assert();
+        CliCommand::command().debug_assert();
     }
 }

@@ -7,7 +7,7 @@ use flamelake_client::UsageError;
 
 /// An error that has its own exit code instead of 1.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Exit {
+pub enum ExitError {
     /// An argument is invalid.
     #[error("{0}")]
     Usage(String),
@@ -25,9 +25,9 @@ pub enum Exit {
     Signal(u8),
 }
 
-impl Exit {
+impl ExitError {
     /// Returns the exit code for an error.
-    pub fn code(error: &anyhow::Error) -> ExitCode {
+    pub fn exit_code_of(error: &anyhow::Error) -> ExitCode {
         match error.downcast_ref::<Self>() {
             Some(Self::Usage(_)) => ExitCode::from(2),
             Some(Self::Empty(_)) => ExitCode::from(3),
@@ -41,7 +41,7 @@ impl Exit {
     }
 
     /// Wraps a message as a usage error, for use with `map_err`.
-    pub fn usage(error: impl std::fmt::Display) -> anyhow::Error {
+    pub fn usage_error(error: impl std::fmt::Display) -> anyhow::Error {
         Self::Usage(error.to_string()).into()
     }
 }

@@ -2,13 +2,13 @@
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use flamelake_analysis::function_name::best_matches;
+use flamelake_analysis::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX, escape_regex};
 use flamelake_model::function_series::FunctionValue;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{explain_empty, show_notes};
 use crate::time::show_range;
 use crate::view::View;
@@ -47,16 +47,16 @@ async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyho
         include: vec![Part::Functions],
         regex: Some(format!("(?is).*{}.*", escape_regex(text))),
         by: FunctionValue::Total,
-        limit: Some(ROWS_MAX),
-        ..queries.request()
+        limit: Some(TABLE_ROWS_MAX),
+        ..queries.base_readings_request()
     };
     let report = view.fetch_report(queries, &request).await?;
     let names: Vec<&str> = report.functions.iter().map(|row| row.function.as_str()).collect();
-    let found = best_matches(&names, text);
+    let found = find_best_matching_names(&names, text);
     if found.is_empty() {
         show_notes(&report, false);
-        ensure!(report.total.profiles > 0, Exit::Empty(explain_empty(queries).await));
-        bail!(Exit::Empty(format!(
+        ensure!(report.total.profiles > 0, ExitError::Empty(explain_empty(queries).await));
+        bail!(ExitError::Empty(format!(
             "nothing found: no function of {} has a name with {text:?} from {}",
             queries.selector,
             show_range([report.from_ms, report.until_ms])

@@ -3,16 +3,16 @@
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::report::Report;
 use flamelake_client::Client;
-use flamelake_client::overview::write_reason;
+use flamelake_client::overview::format_empty_reason;
 use flamelake_client::query::{QueryClient, fetch_limits};
 use flamelake_client::readings::ReadingsRequest;
-use flamelake_client::selector::{misplaced_services, services};
-use flamelake_config::nearest;
+use flamelake_client::selector::{find_misplaced_service_names, selected_service_names};
+use flamelake_config::find_most_similar;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
 
-use crate::output::terminal::{escape_line_breaks, remark};
-use crate::time::{show, show_range};
+use crate::output::terminal::{escape_line_breaks, print_to_stderr};
+use crate::time::{format_utc, show_range};
 
 /// Formats the server's notes about a report. The note about omitted rows is included only if `with_rows_left_out` is
 /// set.
@@ -23,12 +23,12 @@ pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<Strin
 
 /// Writes the lines of [`note_lines`] to standard error.
 pub(crate) fn show_notes(report: &Report, with_rows_left_out: bool) {
-    note_lines(report, with_rows_left_out).iter().for_each(|line| remark(line));
+    note_lines(report, with_rows_left_out).iter().for_each(|line| print_to_stderr(line));
 }
 
 /// Prints the warnings about shortened time ranges and missing data that the server's responses have carried so far.
 pub(crate) fn show_warnings(client: &Client) {
-    client.warnings().iter().for_each(|text| remark(&format!("note: {text}")));
+    client.warnings().iter().for_each(|text| print_to_stderr(&format!("note: {text}")));
 }
 
 /// Creates a [`QueryClient`], and prints a warning if it has shortened the time range. It does that when a range must be split and starts
@@ -41,8 +41,12 @@ pub(crate) async fn open_queries(
 ) -> QueryClient {
     let queries = QueryClient::new(client, selector, wanted_type, range).await;
     // The client cuts one extra minute off the start of the range to allow for clock skew. Warn only if clearly more than that was cut.
-    if let Some(lookback) = queries.limits().lookback().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS) {
-        remark(&format!("flamelake: queries look back at most {lookback}: this is from {}", show_range(queries.range)));
+    if let Some(lookback) = queries.limits().max_lookback_text().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS)
+    {
+        print_to_stderr(&format!(
+            "flamelake: queries look back at most {lookback}: this is from {}",
+            show_range(queries.range)
+        ));
     }
     queries
 }
@@ -51,7 +55,7 @@ pub(crate) async fn open_queries(
 pub(crate) async fn open_baseline(candidate: &QueryClient, selector: String, range: [i64; 2]) -> QueryClient {
     open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range)
         .await
-        .with_stacks(candidate.stacks.clone())
+        .with_stack_filter(candidate.stacks.clone())
 }
 
 /// Reports that no series has a label, and suggests a similar name.
@@ -67,7 +71,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let mut text =
         format!("nothing found: no profiles{what} for {} from {}", queries.selector, show_range(queries.range));
     let limits = fetch_limits(queries.client()).await;
-    let day = limits.length_ms().min(24 * HOUR_MS);
+    let day = limits.max_query_length_ms().min(24 * HOUR_MS);
     let services_of = async |range| {
         let all = queries.for_all_series(range);
         all.label_values(label_name::SERVICE_NAME).await.unwrap_or_default()
@@ -75,7 +79,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
     let then = services_of(queries.range).await;
     let lately = services_of([now_ms - day, now_ms]).await;
-    for service in services(&queries.selector) {
+    for service in selected_service_names(&queries.selector) {
         if then.contains(&service) {
             text += &format!("; {service} has other profiles in this range: check its labels and --type");
         } else if lately.contains(&service) {
@@ -87,19 +91,20 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     if let Some(last) = describe_last_run(queries).await {
         text += &format!("; {last}");
     }
-    for service in misplaced_services(&queries.selector) {
+    for service in find_misplaced_service_names(&queries.selector) {
         if then.contains(&service) || lately.contains(&service) {
             text += &format!("; {service} is a service: write service_name={service:?}");
         }
     }
-    if let Some(lookback) = limits.lookback() {
+    if let Some(lookback) = limits.max_lookback_text() {
         text += &format!(" (queries look back at most {lookback})");
     }
     if let Some(reason) = ask_why_empty(queries).await {
         text += &format!("\n{reason}");
     }
     let refusals = queries.client().refusals().await;
-    if let Some(refused) = refusals.explain(&services(&queries.selector), |text| escape_line_breaks(text).into_owned())
+    if let Some(refused) =
+        refusals.explain(&selected_service_names(&queries.selector), |text| escape_line_breaks(text).into_owned())
     {
         text += &format!("\n{refused}");
     }
@@ -109,22 +114,22 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
 /// Asks the server why a query found nothing. Returns the reason, with commands to try instead.
 pub(crate) async fn ask_why_empty(queries: &QueryClient) -> Option<String> {
     let kind = queries.wanted_type.as_deref().unwrap_or_default();
-    let found = queries.client().why_empty(kind, &queries.selector, queries.range).await?;
-    Some(write_reason(&found, |text| escape_line_breaks(text).into_owned()))
+    let found = queries.client().fetch_empty_reason(kind, &queries.selector, queries.range).await?;
+    Some(format_empty_reason(&found, |text| escape_line_breaks(text).into_owned()))
 }
 
 /// Returns a sentence that states when the selected series last had profiles, searching the 30 days before the query's
 /// range.
 pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
     let [from, _] = queries.range;
-    let length = fetch_limits(queries.client()).await.length_ms().min(30 * 24 * HOUR_MS);
+    let length = fetch_limits(queries.client()).await.max_query_length_ms().min(30 * 24 * HOUR_MS);
     let request = ReadingsRequest::new(
         queries.wanted_type.as_deref().unwrap_or_default(),
         &queries.selector,
         [from - length, from],
     );
-    let total = queries.client().readings(&request).await.ok()?.total;
-    (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, show(total.last_ms)))
+    let total = queries.client().fetch_readings(&request).await.ok()?.total;
+    (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, format_utc(total.last_ms)))
 }
 
 /// If the baseline or the candidate of a comparison has no profiles in its time range, prints when it last had any.
@@ -133,7 +138,7 @@ pub(crate) async fn show_last_runs(found: &Comparison, base: &QueryClient, candi
         if side.profiles == 0
             && let Some(last) = describe_last_run(queries).await
         {
-            remark(&format!("note: {last}: choose an earlier --from"));
+            print_to_stderr(&format!("note: {last}: choose an earlier --from"));
         }
     }
 }
@@ -141,5 +146,5 @@ pub(crate) async fn show_last_runs(found: &Comparison, base: &QueryClient, candi
 /// Finds the name that a misspelt word probably means, ignoring case and a few wrong letters.
 fn find_similar<'a>(word: &str, names: impl Iterator<Item = &'a String> + Clone) -> Option<&'a str> {
     let same = names.clone().find(|name| name.to_lowercase() == word.to_lowercase());
-    same.map(String::as_str).or_else(|| nearest(word, names.map(String::as_str)))
+    same.map(String::as_str).or_else(|| find_most_similar(word, names.map(String::as_str)))
 }

@@ -18,8 +18,8 @@ mod view;
 mod function_choice;
 mod commands;
 
-pub use commands::{Commands, ServerCommand, sql};
-pub use exit::Exit;
+pub use commands::{CliCommand, ServerCommandBuilder, sql};
+pub use exit::ExitError;
 pub use output::terminal;
-pub use target::flush;
-pub use time::{parse as parse_time, show as show_time};
+pub use target::flush_tenant;
+pub use time::{format_utc as show_time, parse_time_ms as parse_time};

@@ -76,7 +76,7 @@ impl Target {
     pub(crate) fn link(&self, client: &Client, parameters: &[(&str, &str)]) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(parameters).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));
-        format!("{}?{}", page(client.base()), query.finish())
+        format!("{}?{}", page(client.base_url()), query.finish())
     }
 }
 
@@ -94,7 +94,7 @@ impl ServerFlags {
 }
 
 /// Makes a server write a tenant's recent profiles to blocks.
-pub async fn flush(url: &str, tenant: &str) -> anyhow::Result<()> {
+pub async fn flush_tenant(url: &str, tenant: &str) -> anyhow::Result<()> {
     let client = ServerFlags::client(vec![format!("--url={url}"), format!("--tenant={tenant}")])?;
     client.post_form(&format!("ingester/flush?tenant={tenant}"), "").await.map(|_| ())
 }

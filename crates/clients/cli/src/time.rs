@@ -4,36 +4,37 @@
 
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
-use flamelake_analysis::moment::{AheadOfUtc, parse_moment_ms};
+use flamelake_analysis::moment::{UtcOffsetFn, parse_moment_ms};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::exit::Exit;
+use crate::exit::ExitError;
 
 /// A time zone, as a function from Unix milliseconds to the offset from UTC.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Zone(AheadOfUtc);
+pub(crate) struct Zone(UtcOffsetFn);
 
 /// Parses a time in the local zone into Unix milliseconds.
-pub fn parse(text: &str, now_ms: i64) -> Result<i64, String> {
+pub fn parse_time_ms(text: &str, now_ms: i64) -> Result<i64, String> {
     Zone::local().parse(text, now_ms)
 }
 
 /// Parses the values of `--{prefix}from` and `--{prefix}until` into Unix milliseconds.
 pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i64; 2]> {
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
-    let at =
-        |flag: &str, text: &str| parse(text, now).map_err(|error| Exit::usage(format!("--{prefix}{flag}: {error}")));
+    let at = |flag: &str, text: &str| {
+        parse_time_ms(text, now).map_err(|error| ExitError::usage_error(format!("--{prefix}{flag}: {error}")))
+    };
     let start = at("from", from)?;
     let end = at("until", until)?;
     if start > end {
-        bail!(Exit::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
+        bail!(ExitError::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
     }
     Ok([start, end])
 }
 
 /// Formats Unix milliseconds in UTC: `2026-11-22 15:00:00`.
-pub fn show(ms: i64) -> String {
+pub fn format_utc(ms: i64) -> String {
     Zone::UTC.show(ms)
 }
 
@@ -184,7 +185,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn shown_times_read_the_same(seconds in 0_i64..200_000_000_000) {
-            proptest::prop_assert_eq!(Zone::UTC.parse(&show(seconds * 1000), 0), Ok(seconds * 1000));
+            proptest::prop_assert_eq!(Zone::UTC.parse(&format_utc(seconds * 1000), 0), Ok(seconds * 1000));
         }
     }
 }

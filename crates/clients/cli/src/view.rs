@@ -2,15 +2,15 @@
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::report::Report;
-use flamelake_analysis::type_name::short_name;
-use flamelake_client::overview::selects_request;
+use flamelake_analysis::type_name::short_profile_type_name;
+use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
+use flamelake_client::readings::{ReadingsRequest, TABLE_ROWS_MAX};
 
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{ask_why_empty, explain_empty, note_lines, show_notes, show_warnings};
 use crate::output::rows::{Format, Rows};
-use crate::output::terminal::{Screen, print, print_drawn, remark};
+use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
 use crate::time::show_range;
 
 /// Default number of table rows in a pipe. A terminal shows as many as fit.
@@ -52,8 +52,8 @@ impl View {
 
     /// Reports that something was not found: as an error if `fail_if_empty` is set, and otherwise on standard error.
     pub(crate) fn report_missing(&self, text: String) -> anyhow::Result<()> {
-        ensure!(!self.fail_if_empty, Exit::Empty(text));
-        remark(&format!("flamelake: {text}"));
+        ensure!(!self.fail_if_empty, ExitError::Empty(text));
+        print_to_stderr(&format!("flamelake: {text}"));
         Ok(())
     }
 
@@ -64,15 +64,15 @@ impl View {
         queries: &QueryClient,
         request: &ReadingsRequest,
     ) -> anyhow::Result<Report> {
-        let report = queries.report(request).await?;
+        let report = queries.fetch_report(request).await?;
         if report.profile_types.is_empty() && queries.all_profile_types().await?.is_empty() {
             show_notes(&report, false);
-            bail!(Exit::Empty(explain_empty(queries).await));
+            bail!(ExitError::Empty(explain_empty(queries).await));
         }
         Ok(report)
     }
 
-    /// Prints a report as [`Self::show`] does, followed by the server's notes. If profiles were found but have no samples, the result
+    /// Prints a report as [`Self::format_utc`] does, followed by the server's notes. If profiles were found but have no samples, the result
     /// counts as zero cost and not as empty.
     pub(crate) async fn show_report(
         &self,
@@ -90,13 +90,13 @@ impl View {
         }
         // Print the note about omitted rows only for JSON and CSV without `--rows`. A table has its own line for omitted rows, and a user
         // who sets `--rows` expects rows to be omitted.
-        show_notes(report, self.format != Format::Table && request.limit == Some(ROWS_MAX));
+        show_notes(report, self.format != Format::Table && request.limit == Some(TABLE_ROWS_MAX));
         if has_profiles
             && report.total.sum == 0
-            && selects_request(&queries.selector)
+            && filters_by_trace_or_span(&queries.selector)
             && let Some(reason) = ask_why_empty(queries).await
         {
-            remark(&format!("flamelake: {reason}"));
+            print_to_stderr(&format!("flamelake: {reason}"));
         }
         if has_profiles { Ok(()) } else { self.report_empty(queries).await }
     }
@@ -124,7 +124,7 @@ impl View {
 
 /// Returns a title with the profile types, the selection and the time range of a report.
 pub(crate) fn title_of(queries: &QueryClient, report: &Report) -> String {
-    let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
+    let mut names: Vec<String> = report.profile_types.iter().map(|id| short_profile_type_name(id)).collect();
     names.dedup();
     let selection = format!("{} {}", queries.selector, queries.stacks);
     format!("{} of {}, {}", names.join(" + "), selection.trim_end(), show_range([report.from_ms, report.until_ms]))

@@ -2,8 +2,8 @@
 
 use anyhow::anyhow;
 use flamelake_analysis::compare::{CompareOptions, Comparison, RuntimeWork};
-use flamelake_analysis::kind::list_kinds;
-use flamelake_model::stack_filter::{StackFilter, write_term};
+use flamelake_analysis::kind::group_types_by_measurement;
+use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_runtime::boxed;
 use flamelake_wire::compare::{CompareRequest, Moment, SideRequest, TimeRange};
 use reqwest::Method;
@@ -24,25 +24,25 @@ pub async fn compare(
     candidate: &QueryClient,
     options: &CompareOptions,
 ) -> anyhow::Result<Option<(Vec<String>, Comparison)>> {
-    let mut types = candidate.stored_types().await?;
+    let mut types = candidate.resolve_profile_types().await?;
     if types.is_empty() {
-        types = baseline.stored_types().await?;
+        types = baseline.resolve_profile_types().await?;
     }
-    let Some(kind) = list_kinds(&types).pop() else { return Ok(None) };
+    let Some(kind) = group_types_by_measurement(&types).pop() else { return Ok(None) };
     // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same
     // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
-    let stacks = write_filter(&candidate.stacks);
-    let before = baseline.pieces()?;
-    let after = candidate.pieces()?;
+    let stacks = format_filter_for_comparison(&candidate.stacks);
+    let before = baseline.split_time_range()?;
+    let after = candidate.split_time_range()?;
     let sides = [(&*baseline.selector, &*before), (&*candidate.selector, &*after)];
     Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
 }
 
 /// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, a term is added
 /// that keeps the garbage collector too. Otherwise its cost would be hidden, or charged to the functions that it interrupts.
-pub fn write_filter(filter: &StackFilter) -> String {
-    let collectors = filter.is_own_only.then(|| write_term("as_own", &RuntimeWork::match_collectors()));
+pub fn format_filter_for_comparison(filter: &StackFilter) -> String {
+    let collectors = filter.is_own_only.then(|| format_filter_term("as_own", &RuntimeWork::garbage_collector_regex()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()
 }
 

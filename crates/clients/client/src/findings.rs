@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
 use flamelake_config::mask_url_credentials;
 use flamelake_runtime::boxed;
-use flamelake_wire::parameters::{FindingParameters, to_form};
+use flamelake_wire::parameters::{FindingParameters, to_urlencoded_form};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
@@ -29,7 +29,7 @@ pub struct FindingsRequest {
 }
 
 /// Returns the URL parameters that open a finding's evidence in the web UI.
-pub fn evidence_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
+pub fn evidence_link_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 
@@ -74,10 +74,11 @@ impl Client {
         route: &str,
         parameters: FindingParameters,
     ) -> Result<T, CallError> {
-        let response =
-            self.send(method, &format!("api/v1/{route}?{}", to_form(&parameters)), &[], Bytes::new()).await?;
+        let response = self
+            .send(method, &format!("api/v1/{route}?{}", to_urlencoded_form(&parameters)), &[], Bytes::new())
+            .await?;
         if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
-            let server = mask_url_credentials(self.base());
+            let server = mask_url_credentials(self.base_url());
             let message = format!(
                 "{server} does not serve findings: upgrade it, or check that it is the public port of a querier"
             );

@@ -2,7 +2,7 @@
 
 use flamelake_runtime::boxed;
 pub use flamelake_wire::functions::{FunctionList, IndexedService};
-use flamelake_wire::parameters::{FunctionSearchParameters, to_form};
+use flamelake_wire::parameters::{FunctionSearchParameters, to_urlencoded_form};
 
 use crate::{CallError, Client};
 
@@ -42,7 +42,7 @@ impl FunctionSearch<'_> {
         let [from, until] = self.range.map(|ms| ms.to_string());
         let [q, regex] = if self.is_regex { ["", self.text] } else { [self.text, ""] }.map(str::to_owned);
         let parameters = FunctionSearchParameters { q, regex, query, from, until, limit, ..Default::default() };
-        format!("api/v1/functions?{}", to_form(&parameters))
+        format!("api/v1/functions?{}", to_urlencoded_form(&parameters))
     }
 }
 

@@ -75,30 +75,30 @@ impl Client {
 
     /// Returns a client that collects the server's warnings separately from its clones, starting with none. It also collects the warnings
     /// of `/api/v1/readings`, which are otherwise ignored.
-    pub fn with_own_warnings(self) -> Self {
+    pub fn with_separate_warnings(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
 
     /// The server's address, without a trailing slash.
-    pub fn base(&self) -> &str {
+    pub fn base_url(&self) -> &str {
         &self.base
     }
 
     /// Returns the server's description of data that it left out of a response because it was damaged or missing. Only the first such
     /// warning is kept.
-    pub fn missing(&self) -> Option<&str> {
+    pub fn missing_data_warning(&self) -> Option<&str> {
         self.warnings.partial.get().map(String::as_str)
     }
 
     /// Returns the server's warning about the first time range that it shortened because of a limit.
-    pub fn range_cut(&self) -> Option<&str> {
+    pub fn shortened_range_warning(&self) -> Option<&str> {
         self.warnings.range_cut.get().map(String::as_str)
     }
 
     /// Returns a sentence for each way in which the responses so far were incomplete.
     pub fn warnings(&self) -> Vec<String> {
-        let partial = self.missing().map(|what| format!("The server could not read all data ({what})."));
-        self.range_cut().map(str::to_owned).into_iter().chain(partial).collect()
+        let partial = self.missing_data_warning().map(|what| format!("The server could not read all data ({what})."));
+        self.shortened_range_warning().map(str::to_owned).into_iter().chain(partial).collect()
     }
 
     /// Calls a Connect method, written as `package.Service/Method`.
@@ -138,7 +138,7 @@ impl Client {
     }
 
     /// Posts the part of a resumable upload that starts at `offset`.
-    pub async fn post_at(&self, path: &str, offset: u64, body: Bytes) -> Result<Bytes, CallError> {
+    pub async fn post_upload_part(&self, path: &str, offset: u64, body: Bytes) -> Result<Bytes, CallError> {
         self.read_body(self.send(Method::POST, path, &[(UPLOAD_OFFSET, &offset.to_string())], body).await?)
     }
 

@@ -23,13 +23,13 @@ impl Client {
 
     /// Looks for a trace id, a span id or a `traceparent` in the services of a selector.
     #[boxed]
-    pub async fn trace(&self, id: &str, selector: &str, range: [i64; 2]) -> Result<TraceReport, CallError> {
+    pub async fn find_trace(&self, id: &str, selector: &str, range: [i64; 2]) -> Result<TraceReport, CallError> {
         self.fetch_in_range("traces", &[("id", id), ("query", selector)], range).await
     }
 
     /// Asks the server why a query found nothing. Returns `None` if the request fails or the server has no explanation.
     #[boxed]
-    pub async fn why_empty(&self, kind: &str, selector: &str, range: [i64; 2]) -> Option<EmptyReason> {
+    pub async fn fetch_empty_reason(&self, kind: &str, selector: &str, range: [i64; 2]) -> Option<EmptyReason> {
         let query = format!("{kind}{selector}");
         let found: EmptyReason = self.fetch_in_range("readings/why-empty", &[("query", &query)], range).await.ok()?;
         (!found.reason.is_empty()).then_some(found)
@@ -45,7 +45,7 @@ impl Client {
         let query = Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(times).finish();
         let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
         if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
-            let server = mask_url_credentials(self.base());
+            let server = mask_url_credentials(self.base_url());
             let message = format!(
                 "{server} does not serve {route}: upgrade it, or check that it is the public port of a querier"
             );
@@ -56,7 +56,7 @@ impl Client {
 }
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `to`.
-pub fn write_command(to: &Destination) -> String {
+pub fn format_command_line(to: &Destination) -> String {
     let mut words = vec!["flamelake", if to.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&to.service, &to.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [to.from_ms / 1000, (to.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
@@ -75,15 +75,17 @@ pub fn write_command(to: &Destination) -> String {
 
 /// Formats the reason for an empty result, with a command for each suggested alternative. `escape` is applied to
 /// untrusted text to keep it on one line.
-pub fn write_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
-    let steps =
-        found.steps.iter().map(|step| format!("\n  {}: {}", escape(&step.text), escape(&write_command(&step.to))));
+pub fn format_empty_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
+    let steps = found
+        .steps
+        .iter()
+        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_command_line(&step.to))));
     escape(&found.text) + &String::from_iter(steps)
 }
 
 /// Whether a selector filters by trace ID or span ID. These filters apply to samples, so such a query can count profiles and still find no
 /// samples.
-pub fn selects_request(selector: &str) -> bool {
+pub fn filters_by_trace_or_span(selector: &str) -> bool {
     let is_id = |matcher: &Matcher| ["trace_id", "span_id"].contains(&matcher.name());
     Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().any(is_id))
 }
@@ -102,6 +104,6 @@ mod tests {
             until_ms: 2_500,
             ..Destination::default()
         };
-        assert_eq!(write_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+        assert_eq!(format_command_line(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
     }
 }

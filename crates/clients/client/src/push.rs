@@ -10,10 +10,10 @@ use uuid::Uuid;
 use crate::{CallError, Client, ClientOptions};
 
 /// The Connect method that stores pprof profiles.
-pub const METHOD: &str = "push.v1.PusherService/Push";
+pub const PUSH_METHOD: &str = "push.v1.PusherService/Push";
 
 /// Wraps a profile and its labels for a push. It is safe to send it again, because the server stores each ID only once.
-pub fn series<'a>(
+pub fn build_push_series<'a>(
     labels: impl IntoIterator<Item = (&'a str, &'a str)>,
     profile: impl Into<Bytes>,
     id: Uuid,
@@ -27,7 +27,7 @@ impl Client {
     /// Pushes profiles, and returns once the server has stored all of them.
     #[boxed]
     pub async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
-        self.call::<PushResponse>(METHOD, request).await.map(drop)
+        self.call::<PushResponse>(PUSH_METHOD, request).await.map(drop)
     }
 }
 

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_analysis::joined_report::join_reports;
-use flamelake_analysis::kind::{list_kinds, resolve_kind};
+use flamelake_analysis::kind::{group_types_by_measurement, resolve_profile_types};
 use flamelake_analysis::report::Report;
-use flamelake_analysis::type_name::is_full_id;
+use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
     SelectMergeStacktracesResponse, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
@@ -27,16 +27,16 @@ use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
 use url::form_urlencoded::Serializer;
 
-pub use self::limits::Limits;
+pub use self::limits::TimeRangeLimits;
 use self::merge::merge_pieces;
 use crate::functions::{FunctionList, FunctionSearch};
 use crate::http::FORM_TYPE;
-use crate::overview::write_reason;
-use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use crate::overview::format_empty_reason;
+use crate::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
-pub const QUERIER: &str = "querier.v1.QuerierService";
+pub const QUERIER_SERVICE: &str = "querier.v1.QuerierService";
 
 /// A client that is bound to a selector, a profile type and a time range.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub struct QueryClient {
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
-    limits: Limits,
+    limits: TimeRangeLimits,
 }
 
 fn now_ms() -> i64 {
@@ -65,8 +65,11 @@ impl QueryClient {
     pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
         // Fetch the limits only for ranges longer than an hour. If the server's maximum query length is even shorter, the query itself
         // fails with an explanation.
-        let limits =
-            if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
+        let limits = if range[1].saturating_sub(range[0]) > HOUR_MS {
+            fetch_limits(&client).await
+        } else {
+            TimeRangeLimits::default()
+        };
         Self {
             client,
             selector,
@@ -79,7 +82,7 @@ impl QueryClient {
 
     /// Sets the stack filter.
     #[must_use]
-    pub fn with_stacks(self, stacks: StackFilter) -> Self {
+    pub fn with_stack_filter(self, stacks: StackFilter) -> Self {
         Self { stacks, ..self }
     }
 
@@ -95,12 +98,12 @@ impl QueryClient {
     }
 
     /// The server's limits on the time range of a query. They are unset for a range of up to an hour, because they were not fetched.
-    pub fn limits(&self) -> &Limits {
+    pub fn limits(&self) -> &TimeRangeLimits {
         &self.limits
     }
 
     /// Splits the range into pieces that each fit the server's maximum query length.
-    pub fn pieces(&self) -> anyhow::Result<Vec<[i64; 2]>> {
+    pub fn split_time_range(&self) -> anyhow::Result<Vec<[i64; 2]>> {
         Ok(self.limits.pieces(self.range, 1).map_err(UsageError)?)
     }
 
@@ -108,9 +111,10 @@ impl QueryClient {
     #[boxed]
     pub async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let mut types = BTreeSet::new();
-        for [start, end] in self.pieces()? {
+        for [start, end] in self.split_time_range()? {
             let request = ProfileTypesRequest { start, end };
-            let answer: ProfileTypesResponse = self.client.call(&format!("{QUERIER}/ProfileTypes"), &request).await?;
+            let answer: ProfileTypesResponse =
+                self.client.call(&format!("{QUERIER_SERVICE}/ProfileTypes"), &request).await?;
             types.extend(answer.profile_types.into_iter().map(|profile_type| profile_type.id));
         }
         Ok(types.into_iter().collect())
@@ -118,12 +122,12 @@ impl QueryClient {
 
     /// Lists the profile types of the selected series.
     #[boxed]
-    pub async fn selected_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn profile_types_of_selector(&self) -> anyhow::Result<Vec<String>> {
         if self.selector.trim() == "{}" {
             return self.all_profile_types().await;
         }
         let mut types = BTreeSet::new();
-        for range in self.pieces()? {
+        for range in self.split_time_range()? {
             let sets = self.client.series(&self.selector, &[label_name::PROFILE_TYPE], range).await?;
             let labels = sets.into_iter().flat_map(|set| set.labels);
             types.extend(labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value));
@@ -133,12 +137,12 @@ impl QueryClient {
 
     /// Lists the profile types of the selected series that match `wanted_type`.
     #[boxed]
-    pub async fn profile_types(&self) -> anyhow::Result<Vec<String>> {
-        let types = self.selected_types().await?;
+    pub async fn matching_profile_types(&self) -> anyhow::Result<Vec<String>> {
+        let types = self.profile_types_of_selector().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,
-            Some(name) if is_full_id(name) => types.into_iter().filter(|one| one == name).collect(),
-            Some(name) => resolve_kind(name, &types)
+            Some(name) if is_full_profile_type_id(name) => types.into_iter().filter(|one| one == name).collect(),
+            Some(name) => resolve_profile_types(name, &types)
                 .unwrap_or_else(|kinds| kinds.into_iter().flat_map(|kind| kind.types).collect()),
         })
     }
@@ -146,11 +150,11 @@ impl QueryClient {
     /// Returns the IDs of the stored profile types that `wanted_type` refers to. There can be several if they measure the same thing. The
     /// default is CPU time, or the only measurement that exists. The list is empty if no profiles are selected.
     #[boxed]
-    pub async fn stored_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn resolve_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
-        let types = if is_full_id(name) { Vec::new() } else { self.selected_types().await? };
+        let types = if is_full_profile_type_id(name) { Vec::new() } else { self.profile_types_of_selector().await? };
         let all = types.join("\n  ");
-        let message = match resolve_kind(name, &types) {
+        let message = match resolve_profile_types(name, &types) {
             Ok(found) if !found.is_empty() || types.is_empty() => return Ok(found),
             _ if name.is_empty() => format!("there are no CPU profiles: specify another type with --type:\n  {all}"),
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
@@ -159,9 +163,9 @@ impl QueryClient {
         // Ask the server for a better explanation: the type may exist with other labels, or the service's SDK may not
         // be configured to send it.
         let escape = |text: &str| text.replace(char::is_control, " ");
-        Err(UsageError(match self.client.why_empty(name, &self.selector, self.range).await {
+        Err(UsageError(match self.client.fetch_empty_reason(name, &self.selector, self.range).await {
             Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
-            Some(found) => write_reason(&found, escape),
+            Some(found) => format_empty_reason(&found, escape),
             None => message,
         })
         .into())
@@ -169,8 +173,8 @@ impl QueryClient {
 
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
     #[boxed]
-    pub async fn profile_type(&self) -> anyhow::Result<Option<String>> {
-        let mut types = self.stored_types().await?;
+    pub async fn resolve_single_profile_type(&self) -> anyhow::Result<Option<String>> {
+        let mut types = self.resolve_profile_types().await?;
         if types.len() > 1 {
             return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
         }
@@ -179,7 +183,7 @@ impl QueryClient {
 
     /// Returns a request to `/api/v1/readings` with this client's selector, profile type, time range and stack filter. The profile type is
     /// sent as the user wrote it, for the server to resolve.
-    pub fn request(&self) -> ReadingsRequest {
+    pub fn base_readings_request(&self) -> ReadingsRequest {
         let request = ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
         ReadingsRequest { stacks: self.stacks.to_string(), ..request }
     }
@@ -187,7 +191,7 @@ impl QueryClient {
     /// Fetches rates, averages and tables from `/api/v1/readings`. Fails with a [`UsageError`] if the server rejects the request as
     /// invalid, or if the selected series lack the profile type.
     #[boxed]
-    pub async fn report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+    pub async fn fetch_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
         let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
         let report = if pieces.len() == 1 {
             self.single_report(request).await?
@@ -195,16 +199,16 @@ impl QueryClient {
             self.joined_report(request, pieces).await?
         };
         if report.profile_types.is_empty() {
-            self.stored_types().await?;
+            self.resolve_profile_types().await?;
         }
         Ok(report)
     }
 
     async fn single_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
-        match self.client.readings(request).await {
+        match self.client.fetch_readings(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
                 // If the profile type caused the error, prefer the client's message, which names the flag to use.
-                let about_type = self.stored_types().await.err().filter(anyhow::Error::is::<UsageError>);
+                let about_type = self.resolve_profile_types().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
             }
             other => Ok(other?),
@@ -212,11 +216,11 @@ impl QueryClient {
     }
 
     async fn joined_report(&self, request: &ReadingsRequest, pieces: Vec<[i64; 2]>) -> anyhow::Result<Report> {
-        let mut complete = ReadingsRequest { limit: Some(ROWS_MAX), ..request.clone() };
+        let mut complete = ReadingsRequest { limit: Some(TABLE_ROWS_MAX), ..request.clone() };
         if complete.profile_type.is_empty() {
             // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
             // different type for each.
-            let kind = list_kinds(&self.stored_types().await?).pop();
+            let kind = group_types_by_measurement(&self.resolve_profile_types().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
         if complete.include.contains(&Part::Series) && !complete.include.contains(&Part::Sums) {
@@ -226,7 +230,7 @@ impl QueryClient {
         for range in pieces {
             reports.push(self.single_report(&ReadingsRequest { range, ..complete.clone() }).await?);
         }
-        join_reports(&reports, request.by, request.limit.unwrap_or(ROWS_MAX))
+        join_reports(&reports, request.by, request.limit.unwrap_or(TABLE_ROWS_MAX))
             .context("internal error: splitting the time range produced no requests")
     }
 
@@ -236,7 +240,7 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
         }
-        let types = self.stored_types().await?;
+        let types = self.resolve_profile_types().await?;
         Ok((!types.is_empty()).then(|| with_types(&self.selector, &types)))
     }
 
@@ -245,9 +249,10 @@ impl QueryClient {
     pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for [start, end] in self.pieces()? {
+        for [start, end] in self.split_time_range()? {
             let request = LabelNamesRequest { matchers: vec![selector.clone()], start, end };
-            let answer: LabelNamesResponse = self.client.call(&format!("{QUERIER}/LabelNames"), &request).await?;
+            let answer: LabelNamesResponse =
+                self.client.call(&format!("{QUERIER_SERVICE}/LabelNames"), &request).await?;
             names.extend(answer.names);
         }
         Ok(names.into_iter().collect())
@@ -258,9 +263,10 @@ impl QueryClient {
     pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for [start, end] in self.pieces()? {
+        for [start, end] in self.split_time_range()? {
             let request = LabelValuesRequest { name: name.to_owned(), matchers: vec![selector.clone()], start, end };
-            let answer: LabelValuesResponse = self.client.call(&format!("{QUERIER}/LabelValues"), &request).await?;
+            let answer: LabelValuesResponse =
+                self.client.call(&format!("{QUERIER_SERVICE}/LabelValues"), &request).await?;
             values.extend(answer.names);
         }
         Ok(values.into_iter().collect())
@@ -271,7 +277,7 @@ impl QueryClient {
     pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for range in self.pieces()? {
+        for range in self.split_time_range()? {
             let sets = self.client.series(&selector, &[], range).await?;
             all.extend(sets.into_iter().map(|set| (set.encode_to_vec(), set)));
         }
@@ -294,16 +300,17 @@ impl QueryClient {
             aggregation: Some(TimeSeriesAggregationType::Average as i32),
             ..SelectSeriesRequest::default()
         };
-        let answer: SelectSeriesResponse = self.client.call(&format!("{QUERIER}/SelectSeries"), &request).await?;
+        let answer: SelectSeriesResponse =
+            self.client.call(&format!("{QUERIER_SERVICE}/SelectSeries"), &request).await?;
         Ok(answer.series.iter().flat_map(|series| &series.points).map(|point| point.value).sum())
     }
 
     /// Finds functions by name, with the services that run them.
     #[boxed]
     pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionList> {
-        let types = if self.wanted_type.is_some() { self.stored_types().await? } else { Vec::new() };
+        let types = if self.wanted_type.is_some() { self.resolve_profile_types().await? } else { Vec::new() };
         let mut found = FunctionList::default();
-        for range in self.pieces()? {
+        for range in self.split_time_range()? {
             let search = FunctionSearch { text, is_regex, limit, selector: &self.selector, range };
             found.merge(self.client.functions(&search, &types).await?);
         }
@@ -324,7 +331,7 @@ impl QueryClient {
             format: format as i32,
             ..SelectMergeStacktracesRequest::default()
         };
-        Ok(self.client.call(&format!("{QUERIER}/SelectMergeStacktraces"), &request).await?)
+        Ok(self.client.call(&format!("{QUERIER_SERVICE}/SelectMergeStacktraces"), &request).await?)
     }
 
     /// Returns the merged profile as pprof, with the time and duration of the profiles in it. For servers that do not support this format,
@@ -335,7 +342,7 @@ impl QueryClient {
             return self.filtered_pprof(profile_type).await;
         }
         let mut profiles = Vec::new();
-        for range in self.pieces()? {
+        for range in self.split_time_range()? {
             let answer = self.stacktraces(profile_type, range, ProfileFormat::Pprof).await?;
             profiles.push(match answer.pprof.and_then(|pprof| pprof.profile) {
                 Some(profile) => profile.encode_to_vec().into(),
@@ -346,7 +353,7 @@ impl QueryClient {
     }
 
     async fn filtered_pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
-        let pieces = self.pieces()?;
+        let pieces = self.split_time_range()?;
         let mut profiles = Vec::new();
         let too_long = || {
             UsageError(
@@ -355,7 +362,8 @@ impl QueryClient {
         };
         anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
         for range in pieces {
-            let form = ReadingsRequest { profile_type: profile_type.to_owned(), range, ..self.request() }.form();
+            let form =
+                ReadingsRequest { profile_type: profile_type.to_owned(), range, ..self.base_readings_request() }.form();
             let form = Serializer::for_suffix(form, 0)
                 .extend_pairs(self.stacks.labels.iter().map(|name| ("label", name)))
                 .finish();
@@ -366,9 +374,9 @@ impl QueryClient {
 
     /// Returns the merged pprof profile of the selected stacks.
     #[boxed]
-    pub async fn merged(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
+    pub async fn fetch_merged_pprof(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
-        for range in self.pieces()? {
+        for range in self.split_time_range()? {
             profiles.push(self.select_merge_profile(profile_type, range, Some(stacks.clone())).await?);
         }
         merge_pieces(profiles)
@@ -388,7 +396,7 @@ impl QueryClient {
             stack_trace_selector,
             ..SelectMergeProfileRequest::default()
         };
-        Ok(self.client.call_raw(&format!("{QUERIER}/SelectMergeProfile"), request.encode_to_vec()).await?)
+        Ok(self.client.call_raw(&format!("{QUERIER_SERVICE}/SelectMergeProfile"), request.encode_to_vec()).await?)
     }
 }
 
@@ -399,7 +407,7 @@ impl Client {
         let label_names = names.iter().map(|name| (*name).to_owned()).collect();
         let request =
             SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range[0], end: range[1] };
-        Ok(self.call::<SeriesResponse>(&format!("{QUERIER}/Series"), &request).await?.labels_set)
+        Ok(self.call::<SeriesResponse>(&format!("{QUERIER_SERVICE}/Series"), &request).await?.labels_set)
     }
 }
 
@@ -408,7 +416,7 @@ fn several_types(name: &str, types: &[String]) -> String {
 }
 
 /// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.
-pub async fn fetch_limits(client: &Client) -> Limits {
+pub async fn fetch_limits(client: &Client) -> TimeRangeLimits {
     client.get_json("api/v1/tenant_limits").await.unwrap_or_default()
 }
 

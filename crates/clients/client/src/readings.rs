@@ -7,14 +7,14 @@ use flamelake_config::mask_url_credentials;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_runtime::boxed;
 pub use flamelake_wire::parameters::Part;
-use flamelake_wire::parameters::{ReadingsParameters, SampleParameters, to_form};
+use flamelake_wire::parameters::{ReadingsParameters, SampleParameters, to_urlencoded_form};
 use reqwest::Method;
 
 use crate::http::{FORM_TYPE, READINGS_PATH, content_type};
 use crate::{CallError, Client};
 
 /// Maximum number of rows that the server returns for a table.
-pub const ROWS_MAX: usize = 100_000;
+pub const TABLE_ROWS_MAX: usize = 100_000;
 /// The error message for a server that lacks the route.
 const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
     that this is the public port of a Flamelake server";
@@ -59,14 +59,14 @@ impl ReadingsRequest {
     /// Encodes the body of the POST request.
     pub(crate) fn form(&self) -> String {
         let stacks = Vec::from_iter((!self.stacks.is_empty()).then(|| self.stacks.clone()));
-        to_form(&ReadingsParameters {
+        to_urlencoded_form(&ReadingsParameters {
             query: format!("{}{}", self.profile_type, self.selector),
             from: format_time(self.range[0]),
             until: format_time(self.range[1]),
             group_by: self.group_by.clone(),
             include: self.include.iter().map(|part| part.name()).collect(),
             step: self.step_ms.map(|ms| format!("{ms}ms")).unwrap_or_default(),
-            limit: self.limit.map(|limit| limit.min(ROWS_MAX).to_string()).unwrap_or_default(),
+            limit: self.limit.map(|limit| limit.min(TABLE_ROWS_MAX).to_string()).unwrap_or_default(),
             by: if self.by == FunctionValue::Own { "self" } else { "total" }.to_owned(),
             function: self.functions.clone(),
             regex: self.regex.clone().unwrap_or_default(),
@@ -86,11 +86,11 @@ pub(crate) fn format_time(ms: i64) -> String {
 impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
     #[boxed]
-    pub async fn readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
+    pub async fn fetch_readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
         let response =
             self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
         if lacks_route(response.status().as_u16(), content_type(&response)) {
-            let message = format!("{}: {NO_READINGS}", mask_url_credentials(self.base()));
+            let message = format!("{}: {NO_READINGS}", mask_url_credentials(self.base_url()));
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         let report: Report = self.read_json(response)?;
@@ -120,7 +120,7 @@ pub fn share_of_root(row: &CallRow, tree: &[CallRow]) -> f64 {
 
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
 /// is less than `share_min`. A tree without cost has no rows.
-pub fn frames_within(tree: &[CallRow], depth_max: usize, share_min: f64) -> Vec<&CallRow> {
+pub fn prune_call_tree(tree: &[CallRow], depth_max: usize, share_min: f64) -> Vec<&CallRow> {
     // Tolerance for floating-point rounding, so that a row with exactly the minimum share is kept.
     const SLACK: f64 = 1e-12;
     let mut omitted_at = None;

@@ -13,9 +13,9 @@ const NAMED_MAX: usize = 3;
 
 /// The pushes that the server rejected in the last hour, newest first. Older servers report none.
 #[derive(Clone, Debug)]
-pub struct Refusals(Vec<RefusalSummary>);
+pub struct RefusedPushes(Vec<RefusalSummary>);
 
-impl Refusals {
+impl RefusedPushes {
     /// Describes the profiles that were not stored, or returns `None` if all were. If `services` is not empty,
     /// only pushes of those services or of an unknown service are described. `quote` is applied to untrusted text.
     pub fn explain(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
@@ -40,8 +40,10 @@ impl Client {
     /// Fetches the tenant's recently rejected pushes. They only add detail to a message, so any failure gives an empty
     /// list.
     #[boxed]
-    pub async fn refusals(&self) -> Refusals {
-        Refusals(self.get_json(&DISCARDED_PATH[1..]).await.map(|list: RefusalList| list.recent).unwrap_or_default())
+    pub async fn refusals(&self) -> RefusedPushes {
+        RefusedPushes(
+            self.get_json(&DISCARDED_PATH[1..]).await.map(|list: RefusalList| list.recent).unwrap_or_default(),
+        )
     }
 }
 
@@ -54,7 +56,7 @@ mod tests {
         let one = |service: &str, outcome: &str| serde_json::json!({"time_ms": 1, "service_name": service, "reason": "r", "outcome": outcome, "profiles": 2, "message": "m", "remedy": "Fix."});
         let all =
             [one("a", "refused"), one("b", "stored"), one("c", "dropped"), one("d", "refused"), one("e", "refused")];
-        let refusals = Refusals(serde_json::from_value(serde_json::json!(all)).unwrap());
+        let refusals = RefusedPushes(serde_json::from_value(serde_json::json!(all)).unwrap());
         let explain = |services: &[String]| refusals.explain(services, |text| format!("<{text}>"));
         assert_eq!(
             explain(&["a".to_owned()]).unwrap(),

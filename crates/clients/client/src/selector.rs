@@ -8,7 +8,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
 /// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
-pub fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+pub fn build_selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
     let words: Vec<&str> = words.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
         [] => Ok("{}".to_owned()),
@@ -109,14 +109,14 @@ pub fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
 }
 
 /// Lists the services that a selector selects by equality.
-pub fn services(selector: &str) -> Vec<String> {
+pub fn selected_service_names(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let named = selector.matchers().iter().filter(|one| one.name() == SERVICE_NAME && one.op() == MatchOp::Equal);
     named.map(|matcher| matcher.value().to_owned()).collect()
 }
 
 /// Lists values that were probably meant as a service but are in the wrong place, as in `shop{pod="a"}` or `service=shop`.
-pub fn misplaced_services(selector: &str) -> Vec<String> {
+pub fn find_misplaced_service_names(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let is_meant =
         |one: &&Matcher| [label_name::NAME, "service", "app"].contains(&one.name()) && one.op() == MatchOp::Equal;
@@ -149,12 +149,12 @@ mod tests {
             (&["{a=\"b\", }", "shop"], r#"{a="b", service_name="shop"}"#),
             (&["cpu{a=\"b\"}"], "cpu{a=\"b\"}"),
         ] {
-            let found = selector(words.iter().copied()).unwrap();
+            let found = build_selector(words.iter().copied()).unwrap();
             assert_eq!(found, expected);
             assert!(Selector::parse(&found).is_ok(), "{found}");
         }
         for bad in ["", "=b", "a~b", "a=\"b", "a=\"b\"c"] {
-            assert!(selector([bad]).is_err(), "{bad}");
+            assert!(build_selector([bad]).is_err(), "{bad}");
         }
     }
 
@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(of(r#"{service_name="cart"}"#), r#"{version="2",service_name="cart"}"#);
         assert_eq!(of(r#"{pod="a"}"#), r#"{service_name="shop",version="2",pod="a"}"#);
         assert!(replace_matchers("{", "{}").is_err());
-        assert_eq!(services(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
-        assert_eq!(misplaced_services(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
+        assert_eq!(selected_service_names(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
+        assert_eq!(find_misplaced_service_names(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
     }
 }

@@ -18,7 +18,7 @@ const REPORTS_AT_ONCE: usize = 4;
 
 /// What the MCP tools need to know about the server that they query: how to link to its web UI, and how to treat time ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Site {
+pub struct DataSourceInfo {
     /// Address of the web UI, with a trailing slash.
     pub page: String,
     /// The tenant to put in links. The web UI sends it as `X-Scope-OrgID`.
@@ -29,7 +29,7 @@ pub struct Site {
     pub is_continuous: bool,
 }
 
-impl Default for Site {
+impl Default for DataSourceInfo {
     fn default() -> Self {
         Self { page: "/".to_owned(), tenant: None, from: "now-1h", is_continuous: true }
     }
@@ -39,7 +39,7 @@ impl Default for Site {
 pub(crate) struct Context {
     /// The API client. It records only the warnings of this tool call.
     pub(crate) client: Client,
-    pub(crate) site: Site,
+    pub(crate) site: DataSourceInfo,
     pub(crate) now_ms: i64,
 }
 
@@ -60,7 +60,7 @@ impl Context {
 
     /// Returns the rates, averages and tables that the server computes.
     pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ToolError> {
-        Ok(self.client.readings(request).await?)
+        Ok(self.client.fetch_readings(request).await?)
     }
 
     /// Returns the report for each request, in the same order.

@@ -50,7 +50,9 @@ mod tests {
     async fn a_server_without_readings_is_told_apart() {
         let client = Client::in_process(Router::new(), None);
         assert!(
-            ToolError::from(client.readings(&ReadingsRequest::default()).await.unwrap_err()).0.contains("upgrade it")
+            ToolError::from(client.fetch_readings(&ReadingsRequest::default()).await.unwrap_err())
+                .0
+                .contains("upgrade it")
         );
         assert!(ToolError::from(client.series("{}", &[], [0, 1]).await.unwrap_err()).0.contains("returned 404"));
     }

@@ -25,5 +25,5 @@ mod blocking;
 mod http;
 
 pub use self::http::routes;
-pub use context::Site;
+pub use context::DataSourceInfo;
 pub use handler::serve_stdio;

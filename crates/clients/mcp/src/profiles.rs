@@ -1,7 +1,7 @@
 //! The profiles that a tool call selects, and the requests to `/api/v1/readings` for their rates, averages and tables.
 
 use flamelake_analysis::report::Report;
-use flamelake_analysis::type_name::short_name;
+use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::readings::ReadingsRequest;
 use flamelake_model::selector::Selector;
 
@@ -33,7 +33,7 @@ impl Profiles {
         let selection = format!("{} {}", self.selector, self.stacks);
         format!(
             "{} of {}, {}",
-            escape(&short_name(&self.type_id)),
+            escape(&short_profile_type_name(&self.type_id)),
             escape(selection.trim_end()),
             show_range(self.range)
         )

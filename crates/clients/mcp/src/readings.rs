@@ -1,11 +1,11 @@
 //! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
 use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::reading_text::{explain_value, is_average_of_several, to_stored_unit};
+use flamelake_analysis::reading_text::{format_explanation_suffix, is_average_of_several, value_in_profile_unit};
 use flamelake_analysis::report::{Amount, Report};
 use serde_json::{Value, json};
 
-use crate::context::Site;
+use crate::context::DataSourceInfo;
 use crate::page::Page;
 use crate::quote::escape;
 use crate::times::show;
@@ -16,7 +16,7 @@ const DIGITS: usize = 4;
 /// Formats a rate, average or sum with an explanation: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
 pub(crate) fn explain(whole: &Reading, unit: &str) -> String {
     let average = if whole.measure == Measure::Average { " on average" } else { "" };
-    escape(&format!("{}{average}{}", whole.text, explain_value(whole, unit)))
+    escape(&format!("{}{average}{}", whole.text, format_explanation_suffix(whole, unit)))
 }
 
 /// Formats a part of the total `whole`, such as the cost of one function. If the total is an average, appends "on average per process".
@@ -27,7 +27,7 @@ pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
 
 /// Converts a cost to JSON for structured content, in the unit of the profile type.
 pub(crate) fn cost(measure: Measure, sum: i64, value: f64) -> Value {
-    json!(to_stored_unit(measure, sum, value) as f64)
+    json!(value_in_profile_unit(measure, sum, value) as f64)
 }
 
 /// Rounds a rate, an average or a sum for structured content. Digits before the decimal point are always kept.
@@ -52,7 +52,7 @@ pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
 
 /// Adds the fields that every answer with costs contains. They state the units, whether values are rates, averages or sums, and which
 /// profiles were read. The server's notes are added too.
-pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
+pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &DataSourceInfo) {
     let whole = &report.total;
     page.fact("unit", json!(escape(&report.unit)));
     page.fact("measure", json!(whole.measure));
@@ -69,7 +69,7 @@ pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
 
 /// Adds the server's notes to the answer, except the one about omitted rows. The tools write that note themselves,
 /// naming their own arguments.
-pub(crate) fn write_notes(page: &mut Page, report: &Report, site: &Site) {
+pub(crate) fn write_notes(page: &mut Page, report: &Report, site: &DataSourceInfo) {
     let is_relevant = |kind: &str| match kind {
         "rows_left_out" => false,
         "partial_coverage" => site.is_continuous,

@@ -1,9 +1,9 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::kind::{list_kinds, resolve_kind, warn_of_allocations};
-use flamelake_analysis::type_name::short_name;
-use flamelake_client::overview::selects_request;
-use flamelake_config::nearest;
+use flamelake_analysis::kind::{group_types_by_measurement, resolve_profile_types, warn_if_memory_means_allocations};
+use flamelake_analysis::type_name::short_profile_type_name;
+use flamelake_client::overview::filters_by_trace_or_span;
+use flamelake_config::find_most_similar;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::StackFilter;
@@ -59,10 +59,13 @@ impl SelectionArgs {
             true => Err(explain_empty(&profiles, context).await),
             false => with_types(profiles.clone(), &self.profile_type, &types),
         };
-        if resolved.is_ok() && !selects_request(&profiles.selector) {
+        if resolved.is_ok() && !filters_by_trace_or_span(&profiles.selector) {
             return resolved;
         }
-        match (context.client.why_empty(self.profile_type.trim(), &profiles.selector, profiles.range).await, resolved) {
+        match (
+            context.client.fetch_empty_reason(self.profile_type.trim(), &profiles.selector, profiles.range).await,
+            resolved,
+        ) {
             (None, resolved) => resolved,
             (Some(found), Err(ToolError(text))) if types.is_empty() || found.reason == "no_type" => {
                 Err(ToolError(format!("{text}\n{}", write_reason(&found))))
@@ -95,14 +98,14 @@ impl FilteredArgs {
 /// lists the valid choices.
 pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ToolError> {
     let name = name.trim();
-    let (problem, choices) = match resolve_kind(name, types) {
+    let (problem, choices) = match resolve_profile_types(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
             let type_id = match &stored_types[..] {
                 // Send the informal type name, such as `memory`, instead of the type ID. Only then does the server warn that the name led
                 // to allocation profiles.
-                _ if warn_of_allocations(name, &stored_types).is_some() => name.to_owned(),
+                _ if warn_if_memory_means_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
-                several if name.is_empty() => list_kinds(several).remove(0).name,
+                several if name.is_empty() => group_types_by_measurement(several).remove(0).name,
                 _ => name.to_owned(),
             };
             return Ok(Profiles { type_id, stored_types, ..profiles });
@@ -114,7 +117,7 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
             kinds.into_iter().flat_map(|kind| kind.types).collect(),
         ),
     };
-    let choices: Vec<String> = choices.iter().map(|id| quote(&short_name(id))).collect();
+    let choices: Vec<String> = choices.iter().map(|id| quote(&short_profile_type_name(id))).collect();
     Err(ToolError(format!("{problem}: set profile_type to one of {}", choices.join(", "))))
 }
 
@@ -127,13 +130,13 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
         "no service has profiles in this range; try an earlier from".to_owned()
     } else if services.contains(&profiles.service) {
         "the service has other profiles in this range: check labels with label_values, and profile_type".to_owned()
-    } else if let Some(near) = nearest(&profiles.service, services.iter().map(String::as_str)) {
+    } else if let Some(near) = find_most_similar(&profiles.service, services.iter().map(String::as_str)) {
         format!("did you mean the service {}?", quote(near))
     } else {
         let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
         format!("services with profiles in this range: {}", names.join(", "))
     };
-    let cut = context.client.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
+    let cut = context.client.shortened_range_warning().map_or_else(String::new, |cut| format!(" ({cut})"));
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
     let refused = context.client.refusals().await.explain(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
@@ -147,7 +150,7 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> 
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
     // Accept label values without quotes, as the command line and the web UI do.
-    let braced = flamelake_client::selector::selector([braced.as_str()]).unwrap_or(braced);
+    let braced = flamelake_client::selector::build_selector([braced.as_str()]).unwrap_or(braced);
     let parsed = Selector::parse(&braced).map_err(|error| {
         let wrong = escape(labels);
         ToolError(format!(

@@ -14,7 +14,7 @@ mod cost_over_time;
 
 use std::future::Future;
 
-use flamelake_config::nearest;
+use flamelake_config::find_most_similar;
 use flamelake_model::function_series::FunctionValue;
 use rmcp::handler::server::tool::schema_for_input;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
@@ -110,7 +110,7 @@ async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Resul
         .collect();
     // Reject unknown arguments. Ignoring a misspelt filter would silently return the wrong data.
     if let Some(unknown) = arguments.keys().find(|name| !known.contains(&name.as_str())) {
-        let near = nearest(unknown, known.iter().copied());
+        let near = find_most_similar(unknown, known.iter().copied());
         let near = near.map_or_else(|| ".".to_owned(), |near| format!("; did you mean {near}?"));
         return Err(ToolError(format!(
             "{} has no argument {}{near} It has: {}",

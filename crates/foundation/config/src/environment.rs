@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The source of environment variables: the process, or a table in tests.
 #[derive(Clone)]
-pub enum Environment {
+pub enum EnvVariables {
     /// The variables of this process.
     Process,
     /// Only the variables in this table.
@@ -21,7 +21,7 @@ pub(crate) enum ExpandError {
     Broken,
 }
 
-impl Environment {
+impl EnvVariables {
     /// The value of a variable.
     pub fn get(&self, name: &str) -> Option<String> {
         match self {
@@ -70,7 +70,7 @@ impl Environment {
 }
 
 /// Prints only the names, because the values may be secrets.
-impl fmt::Debug for Environment {
+impl fmt::Debug for EnvVariables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Process => f.write_str("Process"),
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn variables_are_replaced() {
         let environment =
-            Environment::Table([("A", "1"), ("EMPTY", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).into());
+            EnvVariables::Table([("A", "1"), ("EMPTY", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).into());
         for (text, expected) in [
             ("plain", Ok("plain")),
             ("${A}", Ok("1")),

@@ -28,22 +28,22 @@ mod error;
 
 pub use byte_size::ByteSize;
 pub use duration::{format_duration, parse_duration};
-pub use environment::Environment;
+pub use environment::EnvVariables;
 pub use error::{ConfigError, UnknownKey};
 pub use flags::{Flags, flag_name};
 pub use key::{KeySpec, normalise_key};
 pub use limits::{Limits, LimitsSource, RETENTION_PLAUSIBLE_MIN};
 pub use max_nodes::MaxNodes;
-pub use nearest::nearest;
+pub use nearest::find_most_similar;
 pub use parse::FromText;
-pub use reference::{Show, help, markdown, show};
-pub use relabel::RulesPosition;
+pub use reference::{KeysToShow, render_help, render_markdown, render_yaml};
+pub use relabel::BuiltInRulesPosition;
 pub use secret::{Secret, mask_url_credentials};
 pub use section::Section;
 pub use tenant_limits::TenantLimits;
 pub use text_file::{read_text, trim_blank_lines};
-pub use values::Values;
-pub use word::Word;
+pub use values::ConfiguredValues;
+pub use word::KeywordValue;
 
 /// Helpers for the expansion of [`section!`].
 #[doc(hidden)]

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use flamelake_model::label_meaning::Meaning;
-use flamelake_model::recording_rule::StaticRules;
+use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::recording_rule::ConfiguredRecordingRules;
 use flamelake_model::relabel::RelabelRules;
-use flamelake_model::usage_group::{Sampling, UsageGroups};
+use flamelake_model::usage_group::{SamplingRules, UsageGroups};
 
-use crate::{ByteSize, RulesPosition, Secret};
+use crate::{BuiltInRulesPosition, ByteSize, Secret};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -76,7 +76,7 @@ crate::section! {
         /// When the built-in relabelling rules run, which for example rename `godeltaprof_memory` to `memory`: `first`, `last` or
         /// `disabled`.
         "distributor.ingestion-relabeling-default-rules-position"
-            => pub ingestion_relabeling_default_rules_position: RulesPosition = RulesPosition::First,
+            => pub ingestion_relabeling_default_rules_position: BuiltInRulesPosition = BuiltInRulesPosition::First,
         /// Prometheus relabelling rules that decide which sample types are stored. Only `keep` and `drop` are allowed. The rules see the
         /// labels of the series, `__type__` and `__unit__`.
         "distributor.sample-type-relabeling-rules" => pub sample_type_relabeling_rules: RelabelRules = RelabelRules::default(),
@@ -85,7 +85,7 @@ crate::section! {
         "distributor.usage-groups" => pub distributor_usage_groups: UsageGroups = UsageGroups::default(),
         /// Share of profiles to store, for each group in `distributor.usage-groups`. The other profiles are dropped and counted, or stored
         /// as totals without stacks.
-        "distributor.sampling" => pub distributor_sampling: Sampling = Sampling::default(),
+        "distributor.sampling" => pub distributor_sampling: SamplingRules = SamplingRules::default(),
         /// If true, label names may contain any UTF-8 text. If false, `.` becomes `_`, and names with characters other than letters, digits
         /// and `_` are refused.
         "validation.disable-label-sanitization" => pub disable_label_sanitization: bool = true,
@@ -123,7 +123,7 @@ crate::section! {
         "pricing.currency" => pub price_currency: String = "USD".to_owned(),
         /// Recording rules that always exist, in addition to those that requests create. Each has `metric_name`, `matchers`, and optionally
         /// `group_by`, `external_labels` and `function`.
-        "recording-rules.static" => pub recording_rules: StaticRules = StaticRules::default(),
+        "recording-rules.static" => pub recording_rules: ConfiguredRecordingRules = ConfiguredRecordingRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
         /// If true, queriers watch the tenant's profiles for regressions, leaks, outliers and known waste.
@@ -138,7 +138,7 @@ crate::section! {
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
         /// Labels that hold the version of a service. A new value of such a label counts as a release. For each service, the first label
         /// that its profiles have is used.
-        "findings.version-labels" => pub findings_version_labels: Vec<String> = list_labels(&[Meaning::Version]),
+        "findings.version-labels" => pub findings_version_labels: Vec<String> = list_labels(&[LabelMeaning::Version]),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
@@ -152,18 +152,18 @@ crate::section! {
         "hourly-retention-period" => pub hourly_retention_period: Duration = Duration::ZERO,
         /// Labels that are kept, besides the service, when old profiles are summed per hour (see `hourly-retention-period`). All other
         /// labels are then lost for good.
-        "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[Meaning::Version, Meaning::Environment, Meaning::Container]),
+        "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[LabelMeaning::Version, LabelMeaning::Environment, LabelMeaning::Container]),
     }
 }
 
-fn list_labels(meanings: &[Meaning]) -> Vec<String> {
-    Meaning::list_names(meanings).map(str::to_owned).collect()
+fn list_labels(meanings: &[LabelMeaning]) -> Vec<String> {
+    LabelMeaning::list_label_names(meanings).map(str::to_owned).collect()
 }
 
 impl Limits {
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
-    pub fn hourly_after(&self) -> Option<Duration> {
+    pub fn age_for_hourly_sums(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
@@ -186,7 +186,7 @@ impl Limits {
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
     pub fn total_retention(&self) -> Duration {
-        self.hourly_after().map_or(self.retention_period, |_| self.hourly_retention_period)
+        self.age_for_hourly_sums().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

@@ -21,11 +21,11 @@ impl MaxNodes {
                 "max flamegraph nodes limit must be set (max allowed {max})"
             )));
         }
-        Ok(Self::as_given(requested))
+        Ok(Self::without_default_or_max(requested))
     }
 
     /// Uses the requested node limit without applying a default or a maximum. 0 and negative values mean unlimited.
-    pub fn as_given(requested: i64) -> Self {
+    pub fn without_default_or_max(requested: i64) -> Self {
         Self(usize::try_from(requested).ok().filter(|nodes| *nodes > 0))
     }
 }

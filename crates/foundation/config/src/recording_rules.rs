@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::recording_rule::{RuleSpec, StaticRules};
+use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use serde::{Deserialize, Serialize};
 
 use crate::FromText;
@@ -22,21 +22,21 @@ struct RuleConfig {
     function: Option<String>,
 }
 
-impl From<RuleConfig> for RuleSpec {
+impl From<RuleConfig> for RecordingRuleSpec {
     fn from(config: RuleConfig) -> Self {
         let RuleConfig { metric_name, matchers, group_by, external_labels, function } = config;
         Self { metric_name, matchers, group_by, external_labels, function }
     }
 }
 
-impl From<&RuleSpec> for RuleConfig {
-    fn from(rule: &RuleSpec) -> Self {
-        let RuleSpec { metric_name, matchers, group_by, external_labels, function } = rule.clone();
+impl From<&RecordingRuleSpec> for RuleConfig {
+    fn from(rule: &RecordingRuleSpec) -> Self {
+        let RecordingRuleSpec { metric_name, matchers, group_by, external_labels, function } = rule.clone();
         Self { metric_name, matchers, group_by, external_labels, function }
     }
 }
 
-impl FromText for StaticRules {
+impl FromText for ConfiguredRecordingRules {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "recording rules";
     const EXPECTED: &'static str = "recording rules such as [{metric_name: profiles_cpu, matchers: \
@@ -47,7 +47,7 @@ impl FromText for StaticRules {
             return Some(Self::default());
         }
         let config: Vec<RuleConfig> = serde_yaml_ng::from_value(parse_with_underscores(text)?).ok()?;
-        Self::new(config.into_iter().map(RuleSpec::from)).ok()
+        Self::new(config.into_iter().map(RecordingRuleSpec::from)).ok()
     }
 
     fn to_text(&self) -> String {
@@ -70,22 +70,22 @@ mod tests {
         let full = format!(
             r#"[{{"metric_name":"m","matchers":["{CPU}"],"group_by":["pod"],"external_labels":{{"team":"a"}},"function":"main.work"}}]"#
         );
-        assert_eq!(StaticRules::from_text(&full).unwrap().to_text(), full);
+        assert_eq!(ConfiguredRecordingRules::from_text(&full).unwrap().to_text(), full);
         let dashed = full.replace("metric_name", "metric-name").replace("group_by", "group-by");
-        assert_eq!(StaticRules::from_text(&dashed).unwrap().to_text(), full);
+        assert_eq!(ConfiguredRecordingRules::from_text(&dashed).unwrap().to_text(), full);
         let short = format!(r#"[{{metric_name: m, matchers: ["{CPU}"]}}]"#);
         assert_eq!(
-            StaticRules::from_text(&short).unwrap().to_text(),
+            ConfiguredRecordingRules::from_text(&short).unwrap().to_text(),
             format!(r#"[{{"metric_name":"m","matchers":["{CPU}"]}}]"#)
         );
-        assert_eq!(StaticRules::from_text(" ").unwrap().to_text(), "");
+        assert_eq!(ConfiguredRecordingRules::from_text(" ").unwrap().to_text(), "");
         for bad in [
             "x",
             "[{metric_name: m}]",
             &short.replace("metric_name: m", "metric_name: a-b"),
             &short.replace("}]", ", id: x}]"),
         ] {
-            assert!(StaticRules::from_text(bad).is_none(), "{bad}");
+            assert!(ConfiguredRecordingRules::from_text(bad).is_none(), "{bad}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_yaml_ng::{Mapping, Value};
 
-use crate::{KeySpec, Section, Values, mask_url_credentials};
+use crate::{ConfiguredValues, KeySpec, Section, mask_url_credentials};
 
 /// Keys by section, in the order of their declaration.
 fn sections(specs: &[KeySpec]) -> Vec<(&str, Vec<&KeySpec>)> {
@@ -24,7 +24,7 @@ fn title(about: &str) -> (&str, &str) {
 }
 
 /// Renders the help text for a terminal that is `columns` wide.
-pub fn help(specs: &[KeySpec], columns: usize) -> String {
+pub fn render_help(specs: &[KeySpec], columns: usize) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
@@ -69,7 +69,7 @@ fn wrap(out: &mut String, text: &str, indent: usize, columns: usize) {
 }
 
 /// Renders the keys as sections of a Markdown page.
-pub fn markdown(specs: &[KeySpec]) -> String {
+pub fn render_markdown(specs: &[KeySpec]) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
@@ -102,7 +102,7 @@ fn alias_text(alias: &str, spec: &KeySpec) -> String {
 
 /// Which keys to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Show {
+pub enum KeysToShow {
     /// All keys with their resolved values.
     All,
     /// Only the keys that differ from their default.
@@ -113,13 +113,13 @@ pub enum Show {
 
 /// Renders the configuration as YAML that can be loaded again. Secrets are masked. Values from environment variables are shown unexpanded,
 /// because variables often hold secrets.
-pub fn show<S: Section>(section: &S, values: &Values, which: Show) -> String {
+pub fn render_yaml<S: Section>(section: &S, values: &ConfiguredValues, which: KeysToShow) -> String {
     let mut root = Mapping::new();
     for (spec, text) in S::keys().into_iter().zip(section.texts()) {
         let text = match which {
-            Show::Defaults => spec.default.clone(),
-            Show::Diff if text == spec.default => continue,
-            Show::All | Show::Diff => {
+            KeysToShow::Defaults => spec.default.clone(),
+            KeysToShow::Diff if text == spec.default => continue,
+            KeysToShow::All | KeysToShow::Diff => {
                 values.template(spec.key).map_or_else(|| mask_url_credentials(&text), str::to_owned)
             }
         };

@@ -29,7 +29,7 @@ impl FromText for RelabelRules {
 
 /// When the built-in relabelling rules run, relative to a tenant's own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RulesPosition {
+pub enum BuiltInRulesPosition {
     /// Before the tenant's rules.
     #[default]
     First,
@@ -39,7 +39,7 @@ pub enum RulesPosition {
     Disabled,
 }
 
-impl FromText for RulesPosition {
+impl FromText for BuiltInRulesPosition {
     const KIND: &'static str = "position";
     const EXPECTED: &'static str = "first, last or disabled";
 

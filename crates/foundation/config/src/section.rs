@@ -1,6 +1,6 @@
 //! Configuration sections: structs whose fields are keys, declared once with the `section!` macro.
 
-use crate::{ConfigError, KeySpec, Values};
+use crate::{ConfigError, ConfiguredValues, KeySpec};
 
 /// A group of configuration keys. The `section!` macro implements it.
 pub trait Section: Sized {
@@ -12,10 +12,10 @@ pub trait Section: Sized {
     fn keys() -> Vec<KeySpec>;
 
     /// Loads the keys that `values` sets, and keeps the others from `base`.
-    fn load_over(base: Self, values: &mut Values) -> Result<Self, ConfigError>;
+    fn load_over(base: Self, values: &mut ConfiguredValues) -> Result<Self, ConfigError>;
 
     /// Loads the keys that `values` sets, and uses defaults for the others.
-    fn load(values: &mut Values) -> Result<Self, ConfigError>;
+    fn load(values: &mut ConfiguredValues) -> Result<Self, ConfigError>;
 
     /// The value of each key as text, in the order of [`Section::keys`]. Secrets are masked.
     fn texts(&self) -> Vec<String>;
@@ -110,7 +110,7 @@ macro_rules! section {
 
             fn load_over(
                 base: Self,
-                #[allow(unused_variables, reason = "as above")] values: &mut $crate::Values,
+                #[allow(unused_variables, reason = "as above")] values: &mut $crate::ConfiguredValues,
             ) -> ::core::result::Result<Self, $crate::ConfigError> {
                 // Destructure without `..`, so that no field can be skipped.
                 let Self { $( $field, )* $($( $nested, )*)? } = base;
@@ -120,7 +120,7 @@ macro_rules! section {
                 })
             }
 
-            fn load(values: &mut $crate::Values) -> ::core::result::Result<Self, $crate::ConfigError> {
+            fn load(values: &mut $crate::ConfiguredValues) -> ::core::result::Result<Self, $crate::ConfigError> {
                 Self::load_over(<Self as ::core::default::Default>::default(), values)
             }
 

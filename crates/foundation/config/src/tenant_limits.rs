@@ -9,7 +9,7 @@ use flamelake_model::{TenantId, TenantLives};
 
 use crate::document::{Document, Node};
 use crate::yaml::Entry;
-use crate::{ConfigError, Environment, KeySpec, Limits, LimitsSource, Section, Values, read_text};
+use crate::{ConfigError, ConfiguredValues, EnvVariables, KeySpec, Limits, LimitsSource, Section, read_text};
 
 /// The limits of all tenants.
 #[derive(Debug)]
@@ -35,7 +35,8 @@ type FileLimits = (Arc<Limits>, Vec<&'static str>);
 
 const HOURLY_RETENTION: &str = "hourly_retention_period";
 
-static NO_VALUES: LazyLock<Values> = LazyLock::new(|| Values::new(Limits::keys().into_iter().map(by_field).collect()));
+static NO_VALUES: LazyLock<ConfiguredValues> =
+    LazyLock::new(|| ConfiguredValues::new(Limits::keys().into_iter().map(by_field).collect()));
 
 impl State {
     fn combine(&mut self, tenant: &TenantId, defaults: &Limits) {
@@ -56,7 +57,8 @@ fn with_stored(below: &Limits, texts: &BTreeMap<String, String>) -> Limits {
 /// Returns `limits` with one limit set to `text`. Variables and `-file` keys are not resolved, so a caller of the admin API cannot use them
 /// to read the server's environment or files.
 fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigError> {
-    let mut values = Values::new(NO_VALUES.spec_of(name).into_iter().filter(|spec| !spec.secret).cloned().collect());
+    let mut values =
+        ConfiguredValues::new(NO_VALUES.spec_of(name).into_iter().filter(|spec| !spec.secret).cloned().collect());
     values.add(
         vec![Entry { path: name.to_owned(), text: text.to_owned(), template: None, as_number: None }],
         |_| "the request".to_owned(),
@@ -67,7 +69,7 @@ fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigEr
 
 impl TenantLimits {
     /// The names of the limits that decide how long profiles are kept.
-    pub const RETENTIONS: [&str; 2] = ["retention_period", "hourly_retention_period"];
+    pub const RETENTION_LIMIT_NAMES: [&str; 2] = ["retention_period", "hourly_retention_period"];
 
     /// Loads the overrides from `file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
     /// start with it.
@@ -99,7 +101,7 @@ impl TenantLimits {
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
     pub fn check_api_limit(&self, name: &str, text: Option<&str>) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(name) else {
-            let near = crate::nearest(name, NO_VALUES.specs().iter().map(|spec| spec.field));
+            let near = crate::find_most_similar(name, NO_VALUES.specs().iter().map(|spec| spec.field));
             return Err(format!(
                 "{name:?} is not a limit{}",
                 near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
@@ -136,7 +138,7 @@ impl TenantLimits {
     }
 
     /// Replaces the limits that were set for a tenant through the admin API. `texts` maps the names of limits to their values.
-    pub fn set_stored(&self, tenant: &str, texts: &BTreeMap<String, String>) {
+    pub fn set_api_limits(&self, tenant: &str, texts: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let before = if texts.is_empty() {
@@ -150,7 +152,7 @@ impl TenantLimits {
     }
 
     /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
-    pub fn explain(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
+    pub fn list_limits_with_sources(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
         let texts = self.for_tenant(tenant).texts();
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {
@@ -191,7 +193,10 @@ impl LimitsSource for TenantLimits {
 
     fn has_stored_retention(&self, tenant: &TenantId) -> bool {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        state.stored.get(tenant).is_some_and(|texts| Self::RETENTIONS.iter().any(|name| texts.contains_key(*name)))
+        state
+            .stored
+            .get(tenant)
+            .is_some_and(|texts| Self::RETENTION_LIMIT_NAMES.iter().any(|name| texts.contains_key(*name)))
     }
 }
 
@@ -244,7 +249,7 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
 
 fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits, ConfigError> {
     let mut values = NO_VALUES.clone();
-    values.add_parsed(value, origin, &Environment::Process)?;
+    values.add_parsed(value, origin, &EnvVariables::Process)?;
     let given: Vec<_> = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
     // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. A tenant may set a `retention_period`

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use crate::{ByteSize, Environment, Flags, Limits, LimitsSource, Secret, Section, Show, TenantLimits, Values};
+use crate::{
+    ByteSize, ConfiguredValues, EnvVariables, Flags, KeysToShow, Limits, LimitsSource, Secret, Section, TenantLimits,
+};
 
 crate::section! {
     /// Oven: an example section with one key of each common type.
@@ -28,9 +30,9 @@ crate::section! {
     }
 }
 
-fn values(yaml: &str, flags: &[&str]) -> Result<Values, String> {
-    let mut values = Values::new(Oven::keys());
-    let environment = Environment::Table([("TIME".to_owned(), "3m".to_owned())].into());
+fn values(yaml: &str, flags: &[&str]) -> Result<ConfiguredValues, String> {
+    let mut values = ConfiguredValues::new(Oven::keys());
+    let environment = EnvVariables::Table([("TIME".to_owned(), "3m".to_owned())].into());
     let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
     values.add_yaml(yaml, "oven.yaml", &environment).map_err(|error| error.to_string())?;
     let flags = Flags::parse(&flags, &Oven::keys()).map_err(|error| error.to_string())?;
@@ -109,14 +111,14 @@ distributor_sampling:
 fn maps_are_values_of_their_keys() {
     let indented: String = GROUPS.lines().map(|line| format!("  {line}\n")).collect();
     let oven = load(&format!("limits:\n{indented}"), &[]).unwrap();
-    assert_eq!(oven.limits.distributor_usage_groups.configs().len(), 2);
+    assert_eq!(oven.limits.distributor_usage_groups.selectors_by_name().len(), 2);
     assert!(oven.limits.distributor_sampling.keep_stripped_profiles);
     let dotted = "distributor: {usage-groups: {checkout: '{service_name=\"checkout\"}'}}";
-    assert_eq!(load(dotted, &[]).unwrap().limits.distributor_usage_groups.configs().len(), 1);
+    assert_eq!(load(dotted, &[]).unwrap().limits.distributor_usage_groups.selectors_by_name().len(), 1);
     let text = r#"limits: {distributor_usage_groups: '{"checkout": "{service_name=\"checkout\"}"}'}"#;
     assert_eq!(load(text, &[]).unwrap().limits, load(dotted, &[]).unwrap().limits);
     let given = values(&format!("limits:\n{indented}"), &[]).unwrap();
-    let shown = crate::show(&oven, &given, Show::Diff);
+    let shown = crate::render_yaml(&oven, &given, KeysToShow::Diff);
     assert_eq!(load(&shown, &[]).unwrap(), oven, "{shown}");
 
     let error = load("limits: {distributor_usage_groups: {checkout: 'no selector'}}", &[]).unwrap_err();
@@ -191,7 +193,8 @@ fn secrets_come_from_files_and_are_never_shown() {
     let oven = Oven::load(&mut values.clone()).unwrap();
     std::fs::remove_file(&folder).unwrap();
     assert_eq!(oven.door_code.expose(), "canary");
-    let shown = [format!("{oven:?}"), format!("{values:?}"), crate::show(&oven, &values, Show::All)].concat();
+    let shown =
+        [format!("{oven:?}"), format!("{values:?}"), crate::render_yaml(&oven, &values, KeysToShow::All)].concat();
     assert!(!shown.contains("canary"), "{shown}");
     assert!(shown.contains("********"));
 }
@@ -200,20 +203,20 @@ fn secrets_come_from_files_and_are_never_shown() {
 fn what_is_shown_can_be_given_again() {
     let given = values("oven: {bake_time: '${TIME}', dishes: [a, b], room: 1GiB}", &["--oven.fan-enabled"]).unwrap();
     let oven = Oven::load(&mut given.clone()).unwrap();
-    let diff = crate::show(&oven, &given, Show::Diff);
+    let diff = crate::render_yaml(&oven, &given, KeysToShow::Diff);
     assert_eq!(diff, "oven:\n  bake-time: ${TIME}\n  room: 1GiB\n  fan-enabled: true\n  dishes:\n  - a\n  - b\n");
     assert_eq!(load(&diff, &[]).unwrap(), oven);
-    assert_eq!(load(&crate::show(&oven, &given, Show::All), &[]).unwrap(), oven);
-    assert_eq!(load(&crate::show(&oven, &given, Show::Defaults), &[]).unwrap(), Oven::default());
+    assert_eq!(load(&crate::render_yaml(&oven, &given, KeysToShow::All), &[]).unwrap(), oven);
+    assert_eq!(load(&crate::render_yaml(&oven, &given, KeysToShow::Defaults), &[]).unwrap(), Oven::default());
 }
 
 #[test]
 fn keys_document_themselves() {
-    let help = crate::help(&Oven::keys(), 80);
+    let help = crate::render_help(&Oven::keys(), 80);
     assert!(help.starts_with(
         "Oven\n  Bakes things.\n  --oven.bake-time duration (default 1h30m)\n        How long to bake. 0 = no limit.\n"
     ), "{help}");
-    let page = crate::markdown(&Oven::keys());
+    let page = crate::render_markdown(&Oven::keys());
     assert!(page.contains("| `oven.room` | size | `64MiB` | How much fits in. Also `room`. |"), "{page}");
     assert!(page.contains(
         "| `oven.door-code` | secret |  | Opens the door. Or `oven.door-code-file`: a file that holds it. |"
@@ -236,7 +239,7 @@ fn overrides_start_from_the_defaults_and_a_bad_file_keeps_the_last() {
     let indented: String = GROUPS.lines().map(|line| format!("    {line}\n")).collect();
     std::fs::write(&file, format!("overrides:\n  a:\n    max_query_length: 2d\n{indented}")).unwrap();
     assert!(limits.reload().unwrap());
-    assert_eq!(limits_of(&limits, "a").distributor_usage_groups.configs().len(), 2);
+    assert_eq!(limits_of(&limits, "a").distributor_usage_groups.selectors_by_name().len(), 2);
 
     std::fs::write(&file, "overrides: {a: {max_query_lenght: 1d}}").unwrap();
     let error = limits.reload().unwrap_err().to_string();

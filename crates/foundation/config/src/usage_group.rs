@@ -1,6 +1,6 @@
 //! Usage groups and sampling as configuration values: YAML in a file, or JSON in a flag.
 
-use flamelake_model::usage_group::{Sampling, UsageGroups};
+use flamelake_model::usage_group::{SamplingRules, UsageGroups};
 
 use crate::FromText;
 use crate::yaml::parse_with_underscores;
@@ -21,11 +21,11 @@ impl FromText for UsageGroups {
         if self.is_empty() {
             return String::new();
         }
-        serde_json::to_string(&self.configs()).expect("strings always serialise to JSON")
+        serde_json::to_string(&self.selectors_by_name()).expect("strings always serialise to JSON")
     }
 }
 
-impl FromText for Sampling {
+impl FromText for SamplingRules {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "sampling";
     const EXPECTED: &'static str =

@@ -5,11 +5,13 @@ use std::path::Path;
 
 use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
-use crate::{ConfigError, Environment, Flags, FromText, KeySpec, UnknownKey, nearest, normalise_key, read_text};
+use crate::{
+    ConfigError, EnvVariables, Flags, FromText, KeySpec, UnknownKey, find_most_similar, normalise_key, read_text,
+};
 
 /// The values that files and flags have set, by key.
 #[derive(Clone, Debug)]
-pub struct Values {
+pub struct ConfiguredValues {
     specs: Vec<KeySpec>,
     /// Maps every accepted name, normalised, to its key.
     names: BTreeMap<String, &'static str>,
@@ -39,7 +41,7 @@ impl std::fmt::Debug for Setting {
 
 const FILE_SUFFIX: &str = "-file";
 
-impl Values {
+impl ConfiguredValues {
     /// Creates an empty set of values for these keys.
     pub fn new(specs: Vec<KeySpec>) -> Self {
         let mut names = BTreeMap::new();
@@ -61,13 +63,13 @@ impl Values {
     }
 
     /// Adds a YAML file, overriding earlier values.
-    pub fn add_file(&mut self, path: &Path, environment: &Environment) -> Result<(), ConfigError> {
+    pub fn add_file(&mut self, path: &Path, environment: &EnvVariables) -> Result<(), ConfigError> {
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
         self.add_yaml(&text, &path.display().to_string(), environment)
     }
 
     /// Adds a YAML document, overriding earlier values. `origin` names it in errors.
-    pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &Environment) -> Result<(), ConfigError> {
+    pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &EnvVariables) -> Result<(), ConfigError> {
         self.add_parsed(&Document::parse(text, origin)?.root, origin, environment)
     }
 
@@ -76,7 +78,7 @@ impl Values {
         &mut self,
         document: &Node,
         origin: &str,
-        environment: &Environment,
+        environment: &EnvVariables,
     ) -> Result<(), ConfigError> {
         let entries = yaml::entries(document, origin, environment, &|path| self.spec_of(path))?;
         self.add(entries, |_| origin.to_owned(), true)
@@ -130,7 +132,7 @@ impl Values {
 
     fn nearest(&self, name: &str) -> Option<String> {
         // Suggest the most similar name among the canonical keys and all their aliases.
-        nearest(name, self.specs.iter().map(|spec| spec.key).chain(self.names.keys().map(String::as_str)))
+        find_most_similar(name, self.specs.iter().map(|spec| spec.key).chain(self.names.keys().map(String::as_str)))
             .map(str::to_owned)
     }
 
@@ -153,7 +155,7 @@ impl Values {
 
     /// Returns the value of `key` as written and as a YAML number, such as `1.10` and `1.1`. Returns `None` unless the value looks like a
     /// number and the two forms differ.
-    pub fn spellings(&self, key: &str) -> Option<(&str, &str)> {
+    pub fn written_and_numeric_forms(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))
     }

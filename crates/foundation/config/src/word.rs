@@ -7,22 +7,22 @@ use crate::FromText;
 
 /// One of the keywords that a key allows, such as `s3`. It is accepted in any letter case and stored in lower case.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Word(String);
+pub struct KeywordValue(String);
 
-impl Word {
+impl KeywordValue {
     /// The word in lower case.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-impl From<&str> for Word {
+impl From<&str> for KeywordValue {
     fn from(text: &str) -> Self {
         Self(text.trim().to_ascii_lowercase())
     }
 }
 
-impl Deref for Word {
+impl Deref for KeywordValue {
     type Target = str;
 
     fn deref(&self) -> &str {
@@ -30,25 +30,25 @@ impl Deref for Word {
     }
 }
 
-impl PartialEq<&str> for Word {
+impl PartialEq<&str> for KeywordValue {
     fn eq(&self, other: &&str) -> bool {
         self.0 == *other
     }
 }
 
-impl fmt::Debug for Word {
+impl fmt::Debug for KeywordValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.0, f)
     }
 }
 
-impl fmt::Display for Word {
+impl fmt::Display for KeywordValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl FromText for Word {
+impl FromText for KeywordValue {
     const KIND: &'static str = "text";
     const EXPECTED: &'static str = "text";
 

@@ -4,7 +4,7 @@ use serde_yaml_ng::{Mapping, Value};
 
 use crate::document::Node;
 use crate::environment::ExpandError;
-use crate::{ConfigError, Environment, KeySpec};
+use crate::{ConfigError, EnvVariables, KeySpec};
 
 /// One key of a document, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) struct Entry {
 pub(crate) fn entries<'a>(
     document: &Node,
     origin: &'a str,
-    environment: &'a Environment,
+    environment: &'a EnvVariables,
     spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
 ) -> Result<Vec<Entry>, ConfigError> {
     let mut reader = Reader { origin, environment, spec_of, entries: Vec::new() };
@@ -33,7 +33,7 @@ pub(crate) fn entries<'a>(
 
 struct Reader<'a> {
     origin: &'a str,
-    environment: &'a Environment,
+    environment: &'a EnvVariables,
     spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
     entries: Vec<Entry>,
 }

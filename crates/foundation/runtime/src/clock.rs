@@ -26,14 +26,14 @@ pub type SharedClock = Arc<dyn Clock>;
 /// A point in time, read from both the monotonic clock and the wall clock. Neither is enough alone: the first may stand still while the
 /// machine is suspended, and the second may jump.
 #[derive(Clone, Copy, Debug)]
-pub struct Moment {
+pub struct DualClockInstant {
     /// The reading of [`Clock::monotonic`].
     pub monotonic: Duration,
     /// The reading of [`Clock::unix_nanos`].
     pub unix_ns: i64,
 }
 
-impl Moment {
+impl DualClockInstant {
     /// Reads both clocks.
     pub fn now(clock: &SharedClock) -> Self {
         Self { monotonic: clock.monotonic(), unix_ns: clock.unix_nanos() }

@@ -5,8 +5,8 @@
 //!
 //! There are two ways to use it:
 //!
-//! - [`FairTurns::acquire`] returns a turn that is held until it is dropped.
-//! - [`FairTurns::share`] wraps a future, which then holds a turn only while it computes.
+//! - [`FairSemaphore::acquire`] returns a turn that is held until it is dropped.
+//! - [`FairSemaphore::run_with_permit`] wraps a future, which then holds a turn only while it computes.
 //!
 //! A wrapped future keeps its turn when it merely yields, so that other work waits in this fair queue and not in the runtime's first-come
 //! queue. It passes the turn on if a waiting key has had no more turns than its own. It releases the turn whenever it waits for something
@@ -28,32 +28,32 @@ use tokio::sync::oneshot;
 const DECAY_EVERY: u64 = 256;
 
 /// Identifies one of the parties, such as tenants, between which the semaphore's permits are shared fairly.
-pub trait Key: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
+pub trait FairnessKey: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
 
-impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> Key for K {}
+impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> FairnessKey for K {}
 
 /// A semaphore whose permits, called turns, are shared fairly between keys such as tenants. Clones share the same permits.
-pub struct FairTurns<K: Key> {
+pub struct FairSemaphore<K: FairnessKey> {
     inner: Arc<Mutex<Inner<K>>>,
 }
 
-impl<K: Key> std::fmt::Debug for FairTurns<K> {
+impl<K: FairnessKey> std::fmt::Debug for FairSemaphore<K> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let inner = self.inner.lock();
-        f.debug_struct("FairTurns").field("free", &inner.free).field("keys_waiting", &inner.rotation.len()).finish()
+        f.debug_struct("FairSemaphore").field("free", &inner.free).field("keys_waiting", &inner.rotation.len()).finish()
     }
 }
 
-impl<K: Key> Clone for FairTurns<K> {
+impl<K: FairnessKey> Clone for FairSemaphore<K> {
     fn clone(&self) -> Self {
         Self { inner: Arc::clone(&self.inner) }
     }
 }
 
-struct Inner<K: Key> {
+struct Inner<K: FairnessKey> {
     free: usize,
     /// The waiters of each key. Empty queues are removed.
-    waiting: HashMap<K, VecDeque<oneshot::Sender<Turn<K>>>>,
+    waiting: HashMap<K, VecDeque<oneshot::Sender<FairPermit<K>>>>,
     /// The keys of `waiting`, in the order in which ties are broken.
     rotation: VecDeque<K>,
     /// How many permits each key (tenant) has taken recently. A missing entry means zero.
@@ -64,12 +64,12 @@ struct Inner<K: Key> {
 
 /// A permit. Dropping it passes it to the next waiter.
 #[derive(Debug)]
-pub struct Turn<K: Key> {
+pub struct FairPermit<K: FairnessKey> {
     /// The semaphore to which this permit returns. `None` if it has already been released.
-    owner: Option<FairTurns<K>>,
+    owner: Option<FairSemaphore<K>>,
 }
 
-impl<K: Key> Drop for Turn<K> {
+impl<K: FairnessKey> Drop for FairPermit<K> {
     fn drop(&mut self) {
         if let Some(turns) = self.owner.take() {
             turns.release();
@@ -77,7 +77,7 @@ impl<K: Key> Drop for Turn<K> {
     }
 }
 
-impl<K: Key> FairTurns<K> {
+impl<K: FairnessKey> FairSemaphore<K> {
     /// Creates a semaphore with `turns` permits, but at least one.
     pub fn new(turns: usize) -> Self {
         let inner = Inner {
@@ -92,19 +92,19 @@ impl<K: Key> FairTurns<K> {
 
     /// Creates a semaphore with one permit per CPU core.
     pub fn one_per_core() -> Self {
-        Self::new(crate::cores())
+        Self::new(crate::usable_cpu_cores())
     }
 
     /// Takes a permit without waiting, if one is free. This cannot overtake a waiter, because permits are free only while the queue is
     /// empty.
-    pub fn try_acquire(&self) -> Option<Turn<K>> {
+    pub fn try_acquire(&self) -> Option<FairPermit<K>> {
         let mut inner = self.inner.lock();
         inner.free = inner.free.checked_sub(1)?;
-        Some(Turn { owner: Some(self.clone()) })
+        Some(FairPermit { owner: Some(self.clone()) })
     }
 
     /// Waits for a permit, which is counted towards `key`. Dropping the future gives up its place in the queue.
-    pub async fn acquire(&self, key: &K) -> Turn<K> {
+    pub async fn acquire(&self, key: &K) -> FairPermit<K> {
         loop {
             let turn = {
                 let mut inner = self.inner.lock();
@@ -112,7 +112,7 @@ impl<K: Key> FairTurns<K> {
                 if let Some(free) = inner.free.checked_sub(1) {
                     inner.free = free;
                     inner.count(key);
-                    return Turn { owner: Some(self.clone()) };
+                    return FairPermit { owner: Some(self.clone()) };
                 }
                 inner.enqueue(key)
             };
@@ -124,10 +124,10 @@ impl<K: Key> FairTurns<K> {
     }
 
     /// Wraps `future` so that it is polled only while it holds a permit. The permits are counted towards `key`.
-    pub fn share<F: Future>(&self, key: K, future: F) -> Shared<K, F> {
+    pub fn run_with_permit<F: Future>(&self, key: K, future: F) -> FairFuture<K, F> {
         let turns = self.clone();
         let flag = Arc::new(WakeFlag::default());
-        Shared { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
+        FairFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
     /// Whether `key` should give up its permit. It should if a waiting key has recently taken fewer or equally many permits. Otherwise,
@@ -143,7 +143,7 @@ impl<K: Key> FairTurns<K> {
     }
 
     fn release(&self) {
-        let mut turn = Turn { owner: Some(self.clone()) };
+        let mut turn = FairPermit { owner: Some(self.clone()) };
         loop {
             let Some(next) = self.inner.lock().next() else {
                 turn.owner = None;
@@ -158,8 +158,8 @@ impl<K: Key> FairTurns<K> {
     }
 }
 
-impl<K: Key> Inner<K> {
-    fn enqueue(&mut self, key: &K) -> oneshot::Receiver<Turn<K>> {
+impl<K: FairnessKey> Inner<K> {
+    fn enqueue(&mut self, key: &K) -> oneshot::Receiver<FairPermit<K>> {
         let (sender, receiver) = oneshot::channel();
         match self.waiting.get_mut(key) {
             Some(queue) => {
@@ -194,7 +194,7 @@ impl<K: Key> Inner<K> {
     }
 
     /// Removes and returns the waiter that gets a released permit. If the queue is empty, the permit is counted as free.
-    fn next(&mut self) -> Option<oneshot::Sender<Turn<K>>> {
+    fn next(&mut self) -> Option<oneshot::Sender<FairPermit<K>>> {
         // Choose the key that has recently taken the fewest permits. In a tie, `min_by_key` picks the key that has waited longest.
         while let Some(at) = (0..self.rotation.len()).min_by_key(|at| self.taken_by(&self.rotation[*at])) {
             let Some(key) = self.rotation.remove(at) else { break };
@@ -214,12 +214,12 @@ impl<K: Key> Inner<K> {
     }
 }
 
-/// The future that [`FairTurns::share`] returns.
-pub struct Shared<K: Key, F> {
-    turns: FairTurns<K>,
+/// The future that [`FairSemaphore::run_with_permit`] returns.
+pub struct FairFuture<K: FairnessKey, F> {
+    turns: FairSemaphore<K>,
     key: K,
-    turn: Option<Turn<K>>,
-    waiting: Option<Pin<Box<dyn Future<Output = Turn<K>> + Send>>>,
+    turn: Option<FairPermit<K>>,
+    waiting: Option<Pin<Box<dyn Future<Output = FairPermit<K>> + Send>>>,
     flag: Arc<WakeFlag>,
     future: Pin<Box<F>>,
 }
@@ -245,14 +245,14 @@ impl Wake for WakeFlag {
     }
 }
 
-impl<K: Key, F> std::fmt::Debug for Shared<K, F> {
+impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shared").finish_non_exhaustive()
     }
 }
 
-impl<K: Key, F> Shared<K, F> {
-    fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<Turn<K>> {
+impl<K: FairnessKey, F> FairFuture<K, F> {
+    fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
         // Give up the permit if another key (tenant) is due. This task then queues behind the other tasks of its own key.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
@@ -271,7 +271,7 @@ impl<K: Key, F> Shared<K, F> {
     }
 }
 
-impl<K: Key, F: Future> Future for Shared<K, F> {
+impl<K: FairnessKey, F: Future> Future for FairFuture<K, F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
@@ -299,7 +299,7 @@ mod tests {
 
     /// The order in which keys that arrive in the given order are served by a single turn.
     fn order(arrivals: &str) -> String {
-        let turns = FairTurns::new(1);
+        let turns = FairSemaphore::new(1);
         let mut running = turns.try_acquire();
         let mut waiting: Vec<_> = arrivals
             .chars()
@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn who_had_less_goes_first_and_old_turns_are_forgotten() {
-        let turns = FairTurns::new(1);
+        let turns = FairSemaphore::new(1);
         let take = |key: char, times: u64| (0..times).for_each(|_| drop(poll(&mut Box::pin(turns.acquire(&key)))));
         let first = || {
             let running = turns.try_acquire().unwrap();
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn who_leaves_takes_no_turn_and_none_is_lost() {
-        let turns = FairTurns::new(1);
+        let turns = FairSemaphore::new(1);
         let running = turns.try_acquire().unwrap();
         let mut leaver = Box::pin(turns.acquire(&'a'));
         let mut stays = Box::pin(turns.acquire(&'b'));
@@ -390,11 +390,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_small_task_among_many_large_ones_computes_almost_at_once() {
-        let turns = FairTurns::new(1);
+        let turns = FairSemaphore::new(1);
         let stretches = Arc::new(AtomicUsize::new(0));
         let task = |key: char, count: usize| {
             let stretches = Arc::clone(&stretches);
-            turns.share(key, async move {
+            turns.run_with_permit(key, async move {
                 for _ in 0..count {
                     stretches.fetch_add(1, Ordering::Relaxed);
                     pause().await;
@@ -414,9 +414,9 @@ mod tests {
 
     #[tokio::test]
     async fn who_waits_for_something_else_holds_no_turn() {
-        let turns = FairTurns::new(1);
+        let turns = FairSemaphore::new(1);
         let (sender, receiver) = oneshot::channel::<()>();
-        let waits = tokio::spawn(turns.share('a', receiver));
+        let waits = tokio::spawn(turns.run_with_permit('a', receiver));
         tokio::task::yield_now().await;
         assert!(turns.try_acquire().is_some());
         drop(sender);

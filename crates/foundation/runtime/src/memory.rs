@@ -14,12 +14,12 @@ const MEASURE_EVERY_BYTES: u64 = 1 << 20;
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 
 /// Sets `memory.limit`. Call it once, at startup.
-pub fn set_limit(bytes: u64) {
+pub fn set_memory_limit_bytes(bytes: u64) {
     LIMIT.store(bytes, Ordering::Relaxed);
 }
 
 /// `memory.limit` in bytes, from which the maximum sizes of query results are derived.
-pub fn limit() -> u64 {
+pub fn memory_limit_bytes() -> u64 {
     LIMIT.load(Ordering::Relaxed)
 }
 
@@ -37,16 +37,16 @@ struct Monitor {
 
 impl MemoryPressure {
     /// Creates an instance that never reports memory pressure.
-    pub fn never() -> Self {
+    pub fn unlimited() -> Self {
         Self(None)
     }
 
     /// Reports pressure when the process uses more than `max` bytes.
-    pub fn above(max: u64) -> Self {
+    pub fn with_limit_bytes(max: u64) -> Self {
         Self::with_probe(max, resident_bytes)
     }
 
-    /// Like [`above`](Self::above), with a custom function that measures the process.
+    /// Like [`with_limit_bytes`](Self::with_limit_bytes), with a custom function that measures the process.
     pub fn with_probe(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
         let requested = AtomicU64::new(0);
         let is_high = AtomicBool::new(false);
@@ -61,7 +61,7 @@ impl MemoryPressure {
 
     /// Returns the limit if the process is above it. `bytes` is the amount that the caller is about to allocate. Measuring takes a few
     /// microseconds, so it is done only occasionally while the process is below the limit.
-    pub fn exceeded(&self, bytes: u64) -> Option<u64> {
+    pub fn exceeded_limit_bytes(&self, bytes: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
         let due = requested.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) >= MEASURE_EVERY_BYTES;
         if due || is_high.load(Ordering::Relaxed) {
@@ -88,12 +88,12 @@ mod tests {
         let seen = Arc::clone(&resident);
         let pressure = MemoryPressure::with_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded(1), None, "not looked at yet");
-        assert_eq!(pressure.exceeded(MEASURE_EVERY_BYTES), Some(100));
-        assert_eq!(pressure.exceeded(1), Some(100));
+        assert_eq!(pressure.exceeded_limit_bytes(1), None, "not looked at yet");
+        assert_eq!(pressure.exceeded_limit_bytes(MEASURE_EVERY_BYTES), Some(100));
+        assert_eq!(pressure.exceeded_limit_bytes(1), Some(100));
         resident.store(99, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded(1), None, "looked at each time while it is high");
-        assert_eq!(MemoryPressure::never().exceeded(u64::MAX), None);
+        assert_eq!(pressure.exceeded_limit_bytes(1), None, "looked at each time while it is high");
+        assert_eq!(MemoryPressure::unlimited().exceeded_limit_bytes(u64::MAX), None);
     }
 
     #[test]

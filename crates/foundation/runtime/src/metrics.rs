@@ -84,7 +84,7 @@ pub fn export(registry: &Registry, collector: Box<dyn Collector>) {
 }
 
 /// Returns the upper bounds of `count` buckets, of which each is `factor` times the one before.
-pub fn exponential(first: f64, factor: f64, count: usize) -> Vec<f64> {
+pub fn exponential_buckets(first: f64, factor: f64, count: usize) -> Vec<f64> {
     std::iter::successors(Some(first), |bound| Some(bound * factor)).take(count).collect()
 }
 
@@ -100,7 +100,7 @@ mod tests {
     metrics! {
         struct Metrics {
             pushes: IntCounter = "pushes_total", "Pushes.";
-            seconds: HistogramVec = "push_seconds", "Time.", &["outcome"], buckets exponential(0.5, 4.0, 2);
+            seconds: HistogramVec = "push_seconds", "Time.", &["outcome"], buckets exponential_buckets(0.5, 4.0, 2);
         }
     }
 

@@ -6,7 +6,7 @@ use std::task::Poll;
 pub const STEPS_BETWEEN_PAUSES: usize = 128 * 1024;
 
 /// Yields to other tasks once. This is also where a cancelled query stops.
-pub async fn pause() {
+pub async fn yield_to_other_tasks() {
     let mut paused = false;
     std::future::poll_fn(|context| {
         if std::mem::replace(&mut paused, true) {

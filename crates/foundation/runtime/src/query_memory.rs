@@ -1,6 +1,6 @@
 //! A single memory budget for all queries of a process, in all its components (docs/operations/memory.md#queries).
 //!
-//! Code that builds something large first reserves its size with a [`Charge`]. If a reservation does not fit, the largest query is
+//! Code that builds something large first reserves its size with a [`MemoryReservation`]. If a reservation does not fit, the largest query is
 //! cancelled. That query restarts later, without other large queries, and then saves memory at the cost of time. A query never waits while
 //! it holds memory that another is waiting for, so there is no deadlock.
 //!
@@ -34,7 +34,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(20);
 static PROCESS_BUDGET: OnceLock<Arc<QueryBudget>> = OnceLock::new();
 
 tokio::task_local! {
-    static CURRENT: QueryMemory;
+    static CURRENT: QueryMemoryAccount;
 }
 
 /// The error for a query that does not fit into the budget.
@@ -84,17 +84,17 @@ struct Attempt {
 
 /// The account to which a query's memory is charged. Clones refer to the same query.
 #[derive(Clone, Debug, Default)]
-pub struct QueryMemory(Option<(Arc<QueryBudget>, Arc<Attempt>)>);
+pub struct QueryMemoryAccount(Option<(Arc<QueryBudget>, Arc<Attempt>)>);
 
 /// A memory reservation that counts against a query's budget until it is dropped.
 #[derive(Debug)]
-pub struct Charge {
-    memory: QueryMemory,
+pub struct MemoryReservation {
+    memory: QueryMemoryAccount,
     bytes: u64,
 }
 
 /// Runs a query within the budget of the process, if one is installed. `attempt` is called again if the query was cancelled to free memory.
-pub async fn within_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
+pub async fn run_within_memory_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
         Some(budget) => budget.run(attempt).await,
         None => Ok(attempt().await),
@@ -117,13 +117,13 @@ impl QueryBudget {
         })
     }
 
-    /// Makes this the budget that [`within_budget`] uses. Call it once, at startup.
+    /// Makes this the budget that [`run_within_memory_budget`] uses. Call it once, at startup.
     pub fn install(self: &Arc<Self>) {
         PROCESS_BUDGET.get_or_init(|| Arc::clone(self));
     }
 
     /// The bytes that queries currently hold.
-    pub fn bytes(&self) -> u64 {
+    pub fn reserved_bytes(&self) -> u64 {
         self.accounts.lock().bytes
     }
 
@@ -135,7 +135,7 @@ impl QueryBudget {
     /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
     /// calls an ingester in the same process.
     pub async fn run<F: Future>(self: &Arc<Self>, attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
-        if QueryMemory::current().0.is_some() {
+        if QueryMemoryAccount::current().0.is_some() {
             return Ok(attempt().await);
         }
         if let Some(output) = self.attempt(false, &attempt).await {
@@ -162,7 +162,7 @@ impl QueryBudget {
     async fn attempt<F: Future>(self: &Arc<Self>, is_frugal: bool, work: &impl Fn() -> F) -> Option<F::Output> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
-        let memory = QueryMemory(Some((Arc::clone(self), Arc::clone(&attempt))));
+        let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
         let output = attempt.dropped.run_until_cancelled(memory.scope(async { work().await })).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
@@ -173,7 +173,7 @@ impl QueryBudget {
     async fn until_quiet(&self) -> bool {
         let mut was_quiet = true;
         let until = self.clock.monotonic() + 10 * WAIT_MAX;
-        while self.bytes() > self.bytes_max / QUIET_SHARE && self.clock.monotonic() < until {
+        while self.reserved_bytes() > self.bytes_max / QUIET_SHARE && self.clock.monotonic() < until {
             let running = |accounts: &Accounts| -> u64 {
                 let running = accounts.by_id.values().filter(|(_, attempt)| !attempt.dropped.is_cancelled());
                 running.map(|(bytes, _)| bytes).sum()
@@ -238,7 +238,7 @@ impl QueryBudget {
     }
 }
 
-impl QueryMemory {
+impl QueryMemoryAccount {
     /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
     /// do not inherit it; pass it on with [`scope`](Self::scope).
     pub fn current() -> Self {
@@ -251,15 +251,15 @@ impl QueryMemory {
     }
 
     /// Whether the query was restarted for lack of memory. If so, it should save memory even at the cost of time.
-    pub fn is_frugal(&self) -> bool {
+    pub fn should_save_memory(&self) -> bool {
         self.0.as_ref().is_some_and(|(_, attempt)| attempt.is_frugal)
     }
 }
 
-impl Charge {
+impl MemoryReservation {
     /// Creates a memory reservation of 0 bytes for the query that the current task is running.
     pub fn empty() -> Self {
-        Self { memory: QueryMemory::current(), bytes: 0 }
+        Self { memory: QueryMemoryAccount::current(), bytes: 0 }
     }
 
     /// Charges `bytes` to the current query, as [`set`](Self::set) does.
@@ -293,7 +293,7 @@ impl Charge {
     }
 }
 
-impl Drop for Charge {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         if let Some((budget, attempt)) = self.memory.0.as_ref().filter(|_| self.bytes > 0) {
             budget.release(attempt, self.bytes);

@@ -58,13 +58,13 @@ impl Supervisor {
 
     /// Sets the shutdown stage of the tasks and stop hooks that are added from now on. Those in one stage stop concurrently, and the
     /// highest stage stops first.
-    pub fn stage(&mut self, stage: usize) -> &mut Self {
+    pub fn set_shutdown_stage(&mut self, stage: usize) -> &mut Self {
         self.stage = Some(stage);
         self
     }
 
     /// Runs `work`, but abandons it as soon as a task fails.
-    pub async fn unless_failed<T>(&mut self, work: impl Future<Output = T>) -> Result<T, SupervisorError> {
+    pub async fn run_unless_task_fails<T>(&mut self, work: impl Future<Output = T>) -> Result<T, SupervisorError> {
         tokio::select! {
             biased;
             Some(error) = self.ended.recv() => Err(error),
@@ -73,7 +73,7 @@ impl Supervisor {
     }
 
     /// Starts a task that runs until its token is cancelled. It must then finish within `within`, or it is aborted.
-    pub fn task<F, E>(&mut self, name: &'static str, within: Duration, run: impl FnOnce(CancellationToken) -> F)
+    pub fn spawn_task<F, E>(&mut self, name: &'static str, within: Duration, run: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::error::Error + Send + 'static,

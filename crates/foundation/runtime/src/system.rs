@@ -16,7 +16,7 @@ pub use usage::Usage;
 
 /// Logs a warning for each value that the operating system does not report, such as the memory size, with the consequence. Call it once, at
 /// startup.
-pub fn warn_of_missing_facts() {
+pub fn warn_of_unreported_system_values() {
     if available_bytes().is_none() {
         tracing::warn!(
             "the system does not report the size of its memory, so a default limit applies unless you set `memory.limit`"

@@ -1,5 +1,5 @@
 //! Background tasks that a component runs for its whole lifetime. If a task ends before it is cancelled, the component has failed, and
-//! [`Tasks::failed`] reports the failure to the supervisor.
+//! [`BackgroundTasks::failed`] reports the failure to the supervisor.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -16,12 +16,12 @@ use crate::SupervisorError;
 
 /// The background tasks of one component, and the first failure among them.
 #[derive(Debug, Default)]
-pub struct Tasks {
+pub struct BackgroundTasks {
     running: Mutex<Vec<JoinHandle<()>>>,
     failed: watch::Sender<Option<SupervisorError>>,
 }
 
-impl Tasks {
+impl BackgroundTasks {
     /// Spawns a task. It counts as a failure if the task panics, or returns before `stop` is cancelled.
     pub fn spawn(&self, name: &'static str, stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'static) {
         self.spawn_boxed(name, stop, work.boxed());
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_that_ends_untold_is_the_failure() {
-        let tasks = Tasks::default();
+        let tasks = BackgroundTasks::default();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         tasks.spawn("steady", &stop, async move { stopped.cancelled().await });
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(tasks.failed().await.to_string(), "rash panicked: lost 7");
         stop.cancel();
         tasks.join().await;
-        let tasks = Tasks::default();
+        let tasks = BackgroundTasks::default();
         tasks.spawn("short", &CancellationToken::new(), async {});
         assert_eq!(tasks.failed().await.to_string(), "short stopped unexpectedly");
     }

@@ -18,7 +18,7 @@ pub struct BuildInfo {
 
 impl BuildInfo {
     /// Sets the revision and branch. Call it at the very start of the program; later calls have no effect.
-    pub fn set_origin(revision: &'static str, branch: &'static str) {
+    pub fn set_revision_and_branch(revision: &'static str, branch: &'static str) {
         let _ = ORIGIN.set((revision, branch));
     }
 

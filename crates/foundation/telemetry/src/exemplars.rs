@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::TraceIds;
 
-/// The content type of the output of [`Exemplars::open_metrics`].
-pub const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// The content type of the output of [`Exemplars::convert_to_open_metrics`].
+pub const OPEN_METRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Maximum number of buckets with an exemplar. Histograms with a fixed set of label values stay far below it.
 const LINES_MAX: usize = 10_000;
@@ -51,7 +51,7 @@ impl Exemplars {
 
     /// Converts the Prometheus text format to OpenMetrics and adds the exemplars. Counters lose `_total` in their `HELP` and `TYPE` lines,
     /// and `# EOF` is appended.
-    pub fn open_metrics(&self, text: &str) -> String {
+    pub fn convert_to_open_metrics(&self, text: &str) -> String {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut out = String::with_capacity(text.len() + all.len() * 100);
         let mut help = None;
@@ -119,7 +119,7 @@ mod tests {
             exemplars.record("wait_seconds", &[("method", "GET"), ("route", "/x/{*rest}")], &bounds, value, ids, 7.25);
         }
         served.inc();
-        let text = exemplars.open_metrics(&crate::encode(&registry).unwrap());
+        let text = exemplars.convert_to_open_metrics(&crate::encode(&registry).unwrap());
         assert_eq!(
             text,
             r#"# HELP odd Odd.

@@ -12,8 +12,8 @@ mod process;
 
 pub use build_info::BuildInfo;
 pub use config::TelemetryConfig;
-pub use exemplars::{Exemplars, OPEN_METRICS};
-pub use logs::{TelemetryError, TelemetryGuard, check, init};
-pub use metrics::{encode, encode_for, new_registry};
-pub use spans::{SPAN, TraceIds, continue_trace, exported_trace_ids, trace_headers};
+pub use exemplars::{Exemplars, OPEN_METRICS_CONTENT_TYPE};
+pub use logs::{TelemetryError, TelemetryGuard, check_config, init};
+pub use metrics::{encode, encode_with_hidden_tenants, new_registry};
+pub use spans::{EXPORTED_SPAN_TARGET, TraceIds, continue_trace, exported_trace_ids, inject_trace_headers};
 pub use tenants::OTHER_TENANTS;

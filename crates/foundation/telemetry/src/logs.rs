@@ -10,7 +10,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer as _, fmt};
 
 use crate::logfmt::{Logfmt, LogfmtFields};
-use crate::{BuildInfo, SPAN, TelemetryConfig};
+use crate::{BuildInfo, EXPORTED_SPAN_TARGET, TelemetryConfig};
 
 /// Why logs or traces cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -81,8 +81,8 @@ pub fn init(config: &TelemetryConfig, attributes: &[(&'static str, &str)]) -> Re
         true => fmt::layer().with_writer(std::io::stderr).json().flatten_event(true).boxed(),
     };
     let provider = tracer_provider(config, attributes)?;
-    // Export only spans with the target `SPAN`: no spans of libraries, and no log messages as span events.
-    let ours = filter_fn(|metadata| metadata.is_span() && metadata.target() == SPAN);
+    // Export only spans with the target `EXPORTED_SPAN_TARGET`: no spans of libraries, and no log messages as span events.
+    let ours = filter_fn(|metadata| metadata.is_span() && metadata.target() == EXPORTED_SPAN_TARGET);
     let spans = provider.as_ref().map(|provider| {
         let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("flamelake"));
         layer.with_location(false).with_threads(false).with_tracked_inactivity(false).with_filter(ours)
@@ -96,7 +96,7 @@ pub fn init(config: &TelemetryConfig, attributes: &[(&'static str, &str)]) -> Re
 }
 
 /// Validates the configuration as [`init`] would. Requires a runtime if tracing is enabled, but sends no traces.
-pub fn check(config: &TelemetryConfig) -> Result<(), TelemetryError> {
+pub fn check_config(config: &TelemetryConfig) -> Result<(), TelemetryError> {
     filter(config)?;
     is_json(config)?;
     tracer_provider(config, &[]).map(drop)

@@ -19,12 +19,15 @@ pub fn new_registry() -> Registry {
 
 /// Encodes all metrics in the Prometheus text format.
 pub fn encode(registry: &Registry) -> Result<String, prometheus::Error> {
-    encode_for(registry, &|_| true)
+    encode_with_hidden_tenants(registry, &|_| true)
 }
 
 /// Like [`encode`], for a caller that may see only the tenants for which `is_shown` is true. The counters of all other tenants are summed
 /// under one label value.
-pub fn encode_for(registry: &Registry, is_shown: &dyn Fn(&str) -> bool) -> Result<String, prometheus::Error> {
+pub fn encode_with_hidden_tenants(
+    registry: &Registry,
+    is_shown: &dyn Fn(&str) -> bool,
+) -> Result<String, prometheus::Error> {
     let mut text = Vec::new();
     let mut families = registry.gather();
     tenants::hide(&mut families, is_shown);

@@ -1,6 +1,6 @@
 //! Propagates the server's own traces between processes in W3C trace context headers, and gets a span's ids for exemplars.
 //!
-//! Exported spans are `tracing` spans with the target [`SPAN`] and the level TRACE. If `tracing.otlp-endpoint` is empty, that target is
+//! Exported spans are `tracing` spans with the target [`EXPORTED_SPAN_TARGET`] and the level TRACE. If `tracing.otlp-endpoint` is empty, that target is
 //! disabled. Creating such a span then costs one comparison and produces no output.
 
 use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator as _};
@@ -11,7 +11,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
 /// The `tracing` target that marks a span for export to the trace collector. Crates that cannot depend on this constant use the same string
 /// literal.
-pub const SPAN: &str = "flamelake::span";
+pub const EXPORTED_SPAN_TARGET: &str = "flamelake::span";
 
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
@@ -40,7 +40,7 @@ pub fn continue_trace<'a>(span: &Span, header: impl Fn(&str) -> Option<&'a str>)
 }
 
 /// Calls `set` with each header that lets another process continue the current trace. Does nothing if there is no current span.
-pub fn trace_headers(set: impl FnMut(&str, String)) {
+pub fn inject_trace_headers(set: impl FnMut(&str, String)) {
     let span = Span::current();
     if !span.is_disabled() {
         TraceContextPropagator::new().inject_context(&span.context(), &mut Setter(set));
@@ -105,7 +105,7 @@ mod tests {
 
     fn sent() -> HashMap<String, String> {
         let mut sent = HashMap::new();
-        trace_headers(|name, value| {
+        inject_trace_headers(|name, value| {
             sent.insert(name.to_owned(), value);
         });
         sent
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn a_trace_goes_on_over_headers() {
         with_tracer(|| {
-            let span = tracing::trace_span!(target: SPAN, "request");
+            let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace(&span, |name| (name == "traceparent").then_some(PARENT));
             let ids = exported_trace_ids(&span).unwrap();
             assert_eq!(ids.trace, "0af7651916cd43dd8448eb211c80319c");
@@ -127,10 +127,10 @@ mod tests {
     #[test]
     fn nonsense_begins_a_trace_of_its_own_and_an_unsampled_one_is_no_exemplar() {
         with_tracer(|| {
-            let span = tracing::trace_span!(target: SPAN, "request");
+            let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace(&span, |_| Some("nonsense"));
             assert_eq!(exported_trace_ids(&span).unwrap().trace.len(), 32);
-            let span = tracing::trace_span!(target: SPAN, "request");
+            let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace(&span, |name| {
                 (name == "traceparent").then_some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00")
             });
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn without_traces_there_is_nothing() {
-        let span = tracing::trace_span!(target: SPAN, "request");
+        let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
         continue_trace(&span, |_| Some(PARENT));
         assert_eq!((exported_trace_ids(&span), span.in_scope(sent)), (None, HashMap::new()));
     }

@@ -71,7 +71,7 @@ fn add_histograms(a: &Histogram, b: &Histogram) -> Histogram {
 mod tests {
     use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
-    use crate::{encode, encode_for};
+    use crate::{encode, encode_with_hidden_tenants};
 
     #[test]
     fn the_usage_groups_of_hidden_tenants_are_hidden() {
@@ -81,7 +81,7 @@ mod tests {
             bytes.with_label_values(&[tenant, group]).inc();
         }
         registry.register(Box::new(bytes)).unwrap();
-        let shown = encode_for(&registry, &|tenant| tenant == "a").unwrap();
+        let shown = encode_with_hidden_tenants(&registry, &|tenant| tenant == "a").unwrap();
         let lines: Vec<&str> = shown.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             lines,
@@ -121,9 +121,9 @@ took_bucket{tenant="other",le="+Inf"} 2
 took_sum{tenant="other"} 6
 took_count{tenant="other"} 2
 up{role="all"} 1"#;
-        assert_eq!(lines(encode_for(&registry, &|tenant| tenant == "a").unwrap()), expected);
-        assert_eq!(encode_for(&registry, &|_| true).unwrap(), encode(&registry).unwrap());
-        let nobody = encode_for(&registry, &|_| false).unwrap();
+        assert_eq!(lines(encode_with_hidden_tenants(&registry, &|tenant| tenant == "a").unwrap()), expected);
+        assert_eq!(encode_with_hidden_tenants(&registry, &|_| true).unwrap(), encode(&registry).unwrap());
+        let nobody = encode_with_hidden_tenants(&registry, &|_| false).unwrap();
         assert!(
             !nobody.contains("limit") && nobody.contains(r#"pushed_total{reason="late",tenant="other"} 7"#),
             "{nobody}"

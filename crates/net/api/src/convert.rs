@@ -13,7 +13,7 @@ mod query;
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{AnswerAssembler, answer_chunks};
-pub use query::tenant;
+pub use query::parse_tenant_id;
 
 use crate::types::v1;
 

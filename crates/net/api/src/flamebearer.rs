@@ -17,7 +17,7 @@ const RATE_CPU: u64 = 1_000_000_000;
 /// A flame graph or a diff in the "flamebearer" JSON format.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Document {
+pub struct FlamebearerDocument {
     version: u32,
     flamebearer: Flamebearer,
     metadata: Metadata,
@@ -64,9 +64,9 @@ struct Metadata {
     name: String,
 }
 
-impl Document {
+impl FlamebearerDocument {
     /// Builds the document of one flame graph with its timelines.
-    pub fn single(
+    pub fn from_flame_graph(
         graph: v1::FlameGraph,
         profile_type: &ProfileType,
         timeline: Timeline,
@@ -101,7 +101,7 @@ impl Document {
     }
 
     /// Builds the document of a diff between two flame graphs.
-    pub fn double(graph: v1::FlameGraphDiff, profile_type: &ProfileType) -> Self {
+    pub fn from_diff(graph: v1::FlameGraphDiff, profile_type: &ProfileType) -> Self {
         let v1::FlameGraphDiff { names, levels, total, max_self, left_ticks, right_ticks } = graph;
         Self {
             version: VERSION,
@@ -164,7 +164,7 @@ mod tests {
             left_ticks: 0,
             right_ticks: 3,
         };
-        let document = Document::double(graph, &ProfileType::parse("a:b:c:d:e").unwrap());
+        let document = FlamebearerDocument::from_diff(graph, &ProfileType::parse("a:b:c:d:e").unwrap());
         assert_eq!(
             serde_json::to_string(&document).unwrap(),
             concat!(

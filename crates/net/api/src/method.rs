@@ -2,7 +2,7 @@
 
 /// One RPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Method {
+pub struct RpcMethod {
     /// The full name of the service, such as `querier.v1.QuerierService`.
     pub service: &'static str,
     /// The name of the method, such as `LabelNames`.

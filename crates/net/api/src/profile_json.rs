@@ -1,7 +1,7 @@
 //! Writes an encoded profile as proto3 JSON without decoding it. The decoded message would need two allocations for each sample.
 
 use flamelake_model::StatusError;
-use flamelake_pprof::reader::{Fault, Reader};
+use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader};
 
 use self::Kind::{Bool, Message, Messages, Number, Numbers, Texts};
 
@@ -47,7 +47,7 @@ pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
     let mut writer =
         Writer { out: Vec::with_capacity(encoded.len() * 4), small: vec![[0; 8]; encoded.len().min(SMALL_MAX)] };
     writer
-        .put_message(Reader::new(encoded), PROFILE)
+        .put_message(ProtobufReader::new(encoded), PROFILE)
         .map_err(|fault| StatusError::internal(format!("marshal message: {fault}")))?;
     Ok(writer.out)
 }
@@ -63,7 +63,7 @@ struct Writer {
 }
 
 impl Writer {
-    fn put_message(&mut self, mut reader: Reader<'_>, fields: Fields) -> Result<(), Fault> {
+    fn put_message(&mut self, mut reader: ProtobufReader<'_>, fields: Fields) -> Result<(), ProtobufErrorMessage> {
         self.out.push(b'{');
         let mut open_list = 0;
         let mut seen = 0_u32;
@@ -89,12 +89,12 @@ impl Writer {
                 self.out.truncate(self.out.len() - usize::from(open_list == 0));
             }
             match kind {
-                Bool => self.out.extend_from_slice(if reader.int(wire)? == 0 { b"false," } else { b"true," }),
+                Bool => self.out.extend_from_slice(if reader.varint_field(wire)? == 0 { b"false," } else { b"true," }),
                 Number { is_signed } | Numbers { is_signed } => {
-                    reader.ints(wire, |value| self.put_number(value, is_signed))?
+                    reader.repeated_varints(wire, |value| self.put_number(value, is_signed))?
                 }
                 Message(fields) | Messages(fields) => {
-                    self.put_message(reader.message(wire)?, fields)?;
+                    self.put_message(reader.nested_message(wire)?, fields)?;
                     self.out.push(b',');
                 }
                 Texts => {

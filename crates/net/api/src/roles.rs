@@ -11,15 +11,15 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{BlockUnderRemoval, DerivedData};
+pub use self::derived::{BlockUnderRemoval, DerivedDataStore};
 pub use self::ingester::{
-    AdminTargets, AppendFrame, AppendRequest, AppendTargets, IngesterAdminApi, IngesterApi, IngesterAppendApi,
-    IngesterQuery, IngesterQueryApi, IngesterSet, QueryTargets, SingleIngester, Watermark,
+    AppendFrame, AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+    IngesterSet, IngestersForDeletes, IngestersForPushes, IngestersForQueries, LogWatermark, SingleIngester,
 };
-pub use self::member::Member;
+pub use self::member::ClusterMemberHandle;
 pub use self::own_code::OwnCodeCorrections;
 pub use self::queries::{
-    EmptyRangeQuery, GroupTotal, MergeStacktraces, ProfileReads, Urgency, WindowQuery, WindowTotals,
+    EmptyRangeQuery, GroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, WindowQuery, WindowTotalsReader,
 };
 pub use self::source_maps::{SourceMapLookup, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};

@@ -17,9 +17,9 @@ const HEADER_BYTES_USUAL: usize = 4;
 /// A wrapper that encodes a `SelectMergeStacktracesResponse` faster. Its protobuf and JSON output equal those of the wrapped message.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(transparent)]
-pub struct StacktracesAnswer(pub SelectMergeStacktracesResponse);
+pub struct FastStacktracesResponse(pub SelectMergeStacktracesResponse);
 
-impl Message for StacktracesAnswer {
+impl Message for FastStacktracesResponse {
     fn encode_to_vec(&self) -> Vec<u8> {
         let SelectMergeStacktracesResponse { flamegraph: Some(graph), tree, dot, r#async, pprof } = &self.0 else {
             return self.0.encode_to_vec();
@@ -69,7 +69,7 @@ fn put_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph, bytes: 
     let mut packed = Vec::new();
     for Level { values } in levels {
         packed.clear();
-        VarintWriter::append(&mut packed, |out| values.iter().for_each(|value| out.put_irregular(*value as u64)));
+        VarintWriter::append(&mut packed, |out| values.iter().for_each(|value| out.put_branchless(*value as u64)));
         if packed.is_empty() {
             put_header(2, 0, bytes);
             continue;
@@ -108,7 +108,7 @@ mod tests {
             for r#async in [None, Some(AsyncQueryResponse::default())] {
                 let message =
                     SelectMergeStacktracesResponse { flamegraph: flamegraph.clone(), r#async, ..Default::default() };
-                let answer = StacktracesAnswer(message.clone());
+                let answer = FastStacktracesResponse(message.clone());
                 assert_eq!(answer.encode_to_vec(), message.encode_to_vec());
                 assert_eq!(serde_json::to_value(&answer).unwrap(), serde_json::to_value(&message).unwrap());
             }

@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn fuzz_authorization() {
         let corpus = [&b"Bearer abc"[..], b"Basic dXNlcjphYmM=", b"basic OmFiYw=="].map(<[u8]>::to_vec);
-        flamelake_testkit::fuzz::run("fuzz_authorization", &corpus, |input| {
+        flamelake_testkit::fuzz::fuzz_with_mutations("fuzz_authorization", &corpus, |input| {
             if let Some(token) = parse(input) {
                 assert!(!token.is_empty() && token.len() <= TOKEN_BYTES_MAX);
             }

@@ -57,7 +57,7 @@ pub enum TokenAuthor {
 
 /// Gives the access check of a request the data that the admin API has stored: tokens, and whether tenants are suspended or removed. All
 /// methods answer from memory.
-pub trait Gate: Debug + Send + Sync {
+pub trait AccessDirectory: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
@@ -72,13 +72,13 @@ pub trait Gate: Debug + Send + Sync {
 /// Detects that a tenant was removed while a request was running. It records which incarnation ("life") of each tenant name was current
 /// when the request was admitted. If the name is then used again, a slow request must not reach the new tenant's data.
 #[derive(Debug, Default)]
-pub struct AdmittedLives {
-    gate: Option<Arc<dyn Gate>>,
+pub struct TenantRemovalCheck {
+    gate: Option<Arc<dyn AccessDirectory>>,
     lives: Vec<(TenantId, Option<u64>)>,
 }
 
-impl AdmittedLives {
-    pub(crate) fn new(gate: &Arc<dyn Gate>, tenants: Vec<TenantId>) -> Self {
+impl TenantRemovalCheck {
+    pub(crate) fn new(gate: &Arc<dyn AccessDirectory>, tenants: Vec<TenantId>) -> Self {
         let with_life = |tenant: TenantId| {
             let life = gate.find_life(&tenant);
             (tenant, life)

@@ -14,13 +14,13 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    AdmittedLives, Gate, RequestRecord, Right, SessionSealer, StoredToken, TENANT_HEADER, Tenancy, TenantScope,
-    TokenAuthor, TokenGrant, Tokens, VisibleTenants, credentials, hash_token, list_possible_secrets,
+    AccessDirectory, RequestRecord, Right, SessionSealer, StoredToken, TENANT_HEADER, Tenancy, TenantRemovalCheck,
+    TenantScope, TokenAuthor, TokenGrant, TokensFile, VisibleTenants, credentials, hash_token, list_possible_secrets,
 };
 
 /// The credentials that a path requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum RequiredAccess {
     /// No credentials are required. Health probes and metrics scrapers use such paths.
     Open,
     /// Any valid token is sufficient, whatever its rights.
@@ -33,13 +33,13 @@ pub enum Access {
     /// The token must have the right `admin` for all tenants, because these paths can create tokens for any tenant.
     Operator,
     /// The token must have the right `admin`. If it has it only for some tenants, the handler must restrict itself to
-    /// [`Admission::own_tenants`].
+    /// [`AdmittedRequest::own_tenants`].
     TenantAdmin,
 }
 
 /// Who may use the operator functions (delete, flush, read the configuration) on a port that requires no tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operators {
+pub enum OperatorPolicy {
     /// Only programs on this machine that connect through the loopback interface.
     Local,
     /// Everybody who reaches the port.
@@ -48,21 +48,21 @@ pub enum Operators {
 
 /// The access policy of a port. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Guard {
+pub struct AccessGuard {
     /// `None` if the port requires no tokens.
-    tokens: Option<Arc<Tokens>>,
-    access: fn(&str) -> Access,
-    operators: Operators,
+    tokens: Option<Arc<TokensFile>>,
+    access: fn(&str) -> RequiredAccess,
+    operators: OperatorPolicy,
     /// Whether this is the admin port, which only operators can reach.
     is_admin_port: bool,
     refused: IntCounterVec,
     /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
     sign_on: Option<Arc<SessionSealer>>,
-    gate: Option<Arc<dyn Gate>>,
+    gate: Option<Arc<dyn AccessDirectory>>,
 }
 
 /// Information about a request that only the listening port can provide, such as its route and its origin.
-pub trait PortChecks {
+pub trait RequestPortInfo {
     /// Whether a route matches the path.
     fn is_routed(&self) -> bool;
 
@@ -75,26 +75,26 @@ pub trait PortChecks {
 
 /// The result of a successful access check: who the caller is, and which tenants the request may use.
 #[derive(Debug)]
-pub struct Admission {
+pub struct AdmittedRequest {
     /// The access that the path requires.
-    pub access: Access,
+    pub access: RequiredAccess,
     /// The value that replaces the request's tenant header. `None`: remove the header.
     pub tenants: Option<HeaderValue>,
     /// The name of the token or of the signed-in user. `None` if the request has no valid credentials.
     pub caller_name: Option<Arc<str>>,
     /// The tenants whose metrics this caller may see.
     pub visible_tenants: VisibleTenants,
-    /// The tenants that the caller may administer. Set only for [`Access::TenantAdmin`] paths, and `None` for an operator.
+    /// The tenants that the caller may administer. Set only for [`RequiredAccess::TenantAdmin`] paths, and `None` for an operator.
     pub own_tenants: Option<Vec<TenantId>>,
     /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
-    pub lives: AdmittedLives,
+    pub lives: TenantRemovalCheck,
 }
 
-/// What [`Guard::admit`] has found out about a request before it checks whether the tenants are suspended or removed.
+/// What [`AccessGuard::admit`] has found out about a request before it checks whether the tenants are suspended or removed.
 #[derive(Clone, Copy, Debug)]
 struct RequestFacts {
     tenancy: Tenancy,
-    required: Access,
+    required: RequiredAccess,
     /// The tenant header holds a token, so it must not be recorded.
     hides_tenant: bool,
 }
@@ -108,22 +108,22 @@ struct CallerIdentity {
     token: Option<Identity>,
 }
 
-impl Guard {
+impl AccessGuard {
     /// Creates a guard that requires tokens. `access` returns what a path requires. For unknown paths it should return the strictest
     /// access.
-    pub fn new(tokens: Arc<Tokens>, access: fn(&str) -> Access, registry: &Registry) -> Self {
-        Self::build(Some(tokens), access, Operators::Local, registry)
+    pub fn new(tokens: Arc<TokensFile>, access: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
+        Self::build(Some(tokens), access, OperatorPolicy::Local, registry)
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
-    pub fn without_tokens(operators: Operators, access: fn(&str) -> Access, registry: &Registry) -> Self {
+    pub fn without_tokens(operators: OperatorPolicy, access: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
         Self::build(None, access, operators, registry)
     }
 
     fn build(
-        tokens: Option<Arc<Tokens>>,
-        access: fn(&str) -> Access,
-        operators: Operators,
+        tokens: Option<Arc<TokensFile>>,
+        access: fn(&str) -> RequiredAccess,
+        operators: OperatorPolicy,
         registry: &Registry,
     ) -> Self {
         let refused = IntCounterVec::named(
@@ -142,13 +142,13 @@ impl Guard {
 
     /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `gate`
     /// provides that data.
-    pub fn with_gate(self, gate: Arc<dyn Gate>) -> Self {
+    pub fn with_access_directory(self, gate: Arc<dyn AccessDirectory>) -> Self {
         Self { gate: Some(gate), ..self }
     }
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
     pub fn for_admin_port(self) -> Self {
-        Self { operators: Operators::Everybody, is_admin_port: true, ..self }
+        Self { operators: OperatorPolicy::Everybody, is_admin_port: true, ..self }
     }
 
     /// Whether users can sign in through single sign-on.
@@ -161,12 +161,12 @@ impl Guard {
         &self,
         tenancy: Tenancy,
         request: &Request<B>,
-        port: &impl PortChecks,
-    ) -> Result<Admission, StatusError> {
+        port: &impl RequestPortInfo,
+    ) -> Result<AdmittedRequest, StatusError> {
         let required = (self.access)(request.uri().path());
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
         let hides_tenant =
-            tenancy == Tenancy::Multi && required != Access::Open && self.names_a_token(request.headers());
+            tenancy == Tenancy::Multi && required != RequiredAccess::Open && self.names_a_token(request.headers());
         let admitted = match self.tokens {
             _ if hides_tenant => Err(unauthenticated(
                 "a token was sent as the tenant or as the user: send it as the password, as in http://TENANT:TOKEN@HOST",
@@ -174,7 +174,7 @@ impl Guard {
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(required, request.headers(), port),
         };
-        let admitted = match self.gate.as_deref().filter(|_| required != Access::Open) {
+        let admitted = match self.gate.as_deref().filter(|_| required != RequiredAccess::Open) {
             Some(gate) => {
                 let facts = RequestFacts { tenancy, required, hides_tenant };
                 self.pass_gate(gate, admitted, facts, request.headers(), port)
@@ -186,27 +186,33 @@ impl Guard {
         let visible_tenants = self.visible_tenants(tenancy, port, token.as_ref());
         let own_tenants = token
             .as_ref()
-            .filter(|_| required == Access::TenantAdmin)
+            .filter(|_| required == RequiredAccess::TenantAdmin)
             .and_then(|identity| find_own_tenants(identity, tenancy))
             .map(<[_]>::to_vec);
         // List the tenants whose removal must stop this request while it runs. The list is empty for an operator's request, because that
         // request may itself remove a tenant.
         let served = match (required, tenancy) {
-            (Access::Open | Access::AnyToken | Access::Operator | Access::Needs(Right::Admin), _) => Vec::new(),
-            (Access::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
+            (
+                RequiredAccess::Open
+                | RequiredAccess::AnyToken
+                | RequiredAccess::Operator
+                | RequiredAccess::Needs(Right::Admin),
+                _,
+            ) => Vec::new(),
+            (RequiredAccess::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
             (_, Tenancy::Single) => vec![TenantId::anonymous()],
             (_, Tenancy::Multi) => {
                 let text = tenants.as_ref().and_then(|value| value.to_str().ok());
                 text.and_then(|text| TenantId::parse_list(text).ok()).unwrap_or_default()
             }
         };
-        let lives = self.gate.as_ref().map(|gate| AdmittedLives::new(gate, served)).unwrap_or_default();
+        let lives = self.gate.as_ref().map(|gate| TenantRemovalCheck::new(gate, served)).unwrap_or_default();
         let caller_name = token.map(|token| token.name);
-        Ok(Admission { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
+        Ok(AdmittedRequest { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
     }
 
     /// Returns what a refused request required and the name of its token, for the audit log.
-    pub fn describe_refused<B>(&self, request: &Request<B>) -> (Access, Option<Arc<str>>) {
+    pub fn required_access_and_token_name<B>(&self, request: &Request<B>) -> (RequiredAccess, Option<Arc<str>>) {
         ((self.access)(request.uri().path()), self.find_name(request.headers()))
     }
 
@@ -229,11 +235,11 @@ impl Guard {
     /// which the admin API shows.
     fn pass_gate(
         &self,
-        gate: &dyn Gate,
+        gate: &dyn AccessDirectory,
         admitted: Result<CallerIdentity, StatusError>,
         facts: RequestFacts,
         headers: &HeaderMap,
-        port: &impl PortChecks,
+        port: &impl RequestPortInfo,
     ) -> Result<CallerIdentity, StatusError> {
         let RequestFacts { tenancy, required, hides_tenant } = facts;
         let caller = admitted.as_ref().ok();
@@ -244,11 +250,11 @@ impl Guard {
         let tenant = if tenancy == Tenancy::Single { "anonymous" } else { stated.unwrap_or_default() };
         let checked = match required {
             // A tenant header that cannot be parsed passes this check. The request's handler refuses it later.
-            Access::Needs(right) if caller.is_some() && right != Right::Admin => {
+            RequiredAccess::Needs(right) if caller.is_some() && right != Right::Admin => {
                 TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
             }
             // A suspended tenant keeps its existing tokens, but may not create new ones.
-            Access::TenantAdmin => {
+            RequiredAccess::TenantAdmin => {
                 let own = caller.and_then(|caller| find_own_tenants(caller.token.as_ref()?, tenancy));
                 own.into_iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, Right::Admin))
             }
@@ -270,7 +276,7 @@ impl Guard {
 
     /// The name of a refused token, even if it is no longer valid.
     fn find_name(&self, headers: &HeaderMap) -> Option<Arc<str>> {
-        let valid = self.identify(headers, Access::AnyToken).map(|identity| identity.name).ok();
+        let valid = self.identify(headers, RequiredAccess::AnyToken).map(|identity| identity.name).ok();
         valid.or_else(|| self.find_former_name(&credentials::token(headers).ok()?))
     }
 
@@ -286,7 +292,7 @@ impl Guard {
 
     /// Looks up a token among those stored by the admin API and those in the file. If both have it, the stored token takes precedence, so
     /// that a revoked token stays revoked.
-    fn find_token(&self, file: &Tokens, token: &[u8]) -> Option<Result<Identity, StatusError>> {
+    fn find_token(&self, file: &TokensFile, token: &[u8]) -> Option<Result<Identity, StatusError>> {
         let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
@@ -314,24 +320,24 @@ impl Guard {
     fn admit_by_token(
         &self,
         tenancy: Tenancy,
-        required: Access,
+        required: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
-        let with = |right| self.admit_with_right(tenancy, Access::Needs(right), headers);
+        let with = |right| self.admit_with_right(tenancy, RequiredAccess::Needs(right), headers);
         match required {
-            Access::Account => with(Right::Query).or_else(|error| {
+            RequiredAccess::Account => with(Right::Query).or_else(|error| {
                 with(Right::Admin)
                     .and_then(|caller| {
                         if tenancy == Tenancy::Single { check_operator_scope(caller, tenancy) } else { Ok(caller) }
                     })
                     .map_err(|_| error)
             }),
-            Access::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
+            RequiredAccess::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
             // These admin paths affect the whole process. So the token must have the right `admin` for all tenants.
-            Access::Needs(Right::Admin) if tenancy == Tenancy::Multi => {
+            RequiredAccess::Needs(Right::Admin) if tenancy == Tenancy::Multi => {
                 check_operator_scope(with(Right::Admin)?, tenancy)
             }
-            Access::TenantAdmin => with(Right::Admin),
+            RequiredAccess::TenantAdmin => with(Right::Admin),
             _ => self.admit_with_right(tenancy, required, headers),
         }
     }
@@ -339,16 +345,16 @@ impl Guard {
     fn admit_with_right(
         &self,
         tenancy: Tenancy,
-        required: Access,
+        required: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
         let identity = self.identify(headers, required);
-        if required == Access::Open {
+        if required == RequiredAccess::Open {
             // Credentials are optional here, but a valid token can reveal more, such as the metrics of its tenants.
             return Ok(CallerIdentity { tenants: headers.get(TENANT_HEADER).cloned(), token: identity.ok() });
         }
         let identity = identity?;
-        if let Access::Needs(right) = required
+        if let RequiredAccess::Needs(right) = required
             && !identity.has(right)
         {
             return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
@@ -361,7 +367,7 @@ impl Guard {
     }
 
     /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
-    fn identify(&self, headers: &HeaderMap, required: Access) -> Result<Identity, StatusError> {
+    fn identify(&self, headers: &HeaderMap, required: RequiredAccess) -> Result<Identity, StatusError> {
         let unknown = || {
             unauthenticated("the token is not known to this server: check that it is correct and has not been deleted")
         };
@@ -380,7 +386,7 @@ impl Guard {
             }
         };
         let needed = match required {
-            Access::Needs(right) => Some(right),
+            RequiredAccess::Needs(right) => Some(right),
             _ => None,
         };
         let none = || {
@@ -395,14 +401,14 @@ impl Guard {
     /// Admits every request, except that only operators may use the operator functions.
     fn admit_without_token(
         &self,
-        required: Access,
+        required: RequiredAccess,
         headers: &HeaderMap,
-        port: &impl PortChecks,
+        port: &impl RequestPortInfo,
     ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
-            Access::Needs(right) => right.is_operator_only(),
-            Access::Operator | Access::TenantAdmin => true,
-            Access::Open | Access::AnyToken | Access::Account => false,
+            RequiredAccess::Needs(right) => right.is_operator_only(),
+            RequiredAccess::Operator | RequiredAccess::TenantAdmin => true,
+            RequiredAccess::Open | RequiredAccess::AnyToken | RequiredAccess::Account => false,
         };
         // An unknown path has no handler to protect, so let the router answer 404.
         if is_for_operators && port.is_routed() {
@@ -417,15 +423,20 @@ impl Guard {
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
-    fn check_operator(&self, port: &impl PortChecks) -> Result<(), &'static str> {
+    fn check_operator(&self, port: &impl RequestPortInfo) -> Result<(), &'static str> {
         match self.operators {
-            Operators::Everybody => Ok(()),
-            Operators::Local => port.check_local(),
+            OperatorPolicy::Everybody => Ok(()),
+            OperatorPolicy::Local => port.check_local(),
         }
     }
 
     /// Returns the tenants whose metrics this caller may see.
-    fn visible_tenants(&self, tenancy: Tenancy, port: &impl PortChecks, token: Option<&Identity>) -> VisibleTenants {
+    fn visible_tenants(
+        &self,
+        tenancy: Tenancy,
+        port: &impl RequestPortInfo,
+        token: Option<&Identity>,
+    ) -> VisibleTenants {
         match (&self.tokens, token) {
             _ if self.is_admin_port => VisibleTenants::All,
             (Some(_), Some(identity))
@@ -460,18 +471,18 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<Call
 }
 
 /// With multi-tenancy disabled, all data belongs to `anonymous`, so a request for data requires a token that allows that tenant.
-fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<HeaderValue>, StatusError> {
+fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
-        Access::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
+        RequiredAccess::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
         // On a line of the tokens file in the older format, `admin` implies `delete` for all tenants, whichever tenants the line names. So
         // check the token's tenants only if `delete` was granted explicitly.
-        Access::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
-        Access::Needs(Right::Admin)
-        | Access::AnyToken
-        | Access::Open
-        | Access::Account
-        | Access::Operator
-        | Access::TenantAdmin => false,
+        RequiredAccess::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
+        RequiredAccess::Needs(Right::Admin)
+        | RequiredAccess::AnyToken
+        | RequiredAccess::Open
+        | RequiredAccess::Account
+        | RequiredAccess::Operator
+        | RequiredAccess::TenantAdmin => false,
     };
     if about_data && !identity.grant.tenants.allows(&TenantId::anonymous()) {
         return Err(denied(
@@ -486,7 +497,7 @@ fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<H
 /// any.
 fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<HeaderValue>, StatusError> {
     let text = match headers.get(TENANT_HEADER).filter(|value| !value.is_empty()) {
-        None => grant.tenants.only().map(|tenant| tenant.as_str().to_owned()),
+        None => grant.tenants.single_tenant().map(|tenant| tenant.as_str().to_owned()),
         Some(_) => {
             let named = Tenancy::Multi.tenants(headers)?;
             if let Some(other) = named.iter().find(|tenant| !grant.tenants.allows(tenant)) {

@@ -1,6 +1,6 @@
 //! Authentication and authorisation: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
 //!
-//! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`Guard`] to every
+//! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`AccessGuard`] to every
 //! request, and the server binds the steps of [`SignOn`] to paths.
 
 mod tenant;
@@ -19,12 +19,12 @@ mod sign_on;
 pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
-pub use gate::{AdmittedLives, Gate, RequestRecord, StoredToken, TokenAuthor, list_possible_secrets};
-pub use guard::{Access, Admission, Guard, Operators, PortChecks};
+pub use gate::{AccessDirectory, RequestRecord, StoredToken, TenantRemovalCheck, TokenAuthor, list_possible_secrets};
+pub use guard::{AccessGuard, AdmittedRequest, OperatorPolicy, RequestPortInfo, RequiredAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
 pub use session::{SessionSealer, User};
 pub use sign_on::{CallbackParams, LoginParams, SignOn};
 pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
-pub use tokens::{FileToken, NewToken, Tokens, TokensError, generate_datadog_token, generate_token, hash_token};
+pub use tokens::{FileToken, NewToken, TokensError, TokensFile, generate_datadog_token, generate_token, hash_token};
 pub use visible_tenants::VisibleTenants;

@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn a_text_opens_for_its_purpose_until_it_expires() {
         let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-        let seal = |secret: &str| SessionSealer::new(&Secret::new(secret), clock.shared());
+        let seal = |secret: &str| SessionSealer::new(&Secret::new(secret), clock.to_shared_clock());
         let ours = seal(&"a".repeat(32)).unwrap();
         let other = seal(&"b".repeat(32)).unwrap();
         assert!(seal("short").unwrap_err().contains("at least 32 characters"));
@@ -113,7 +113,7 @@ mod tests {
         const COOKIE: &str = "fls_AVH6kTd_jA83ncgIs4rMyf8jqYAkHCrtm-UESFmPn6ElEzqz3Vg_U1_qE1QdIOM_blybuXxGvfFwpT2H5j6y-QGL5JNDLUi_02qWvg6RsY\
         ZviwQQDZFl";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
         assert_eq!(seal.open_session(COOKIE), Some(User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] }));
         clock.advance(Duration::from_secs(12 * 3600));
         assert_eq!(seal.open_session(COOKIE), None);

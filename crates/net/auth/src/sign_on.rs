@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, cookies};
-use crate::{SessionSealer, SignOnConfig, Tokens, User, pkce_challenge, random_url_safe_text};
+use crate::{SessionSealer, SignOnConfig, TokensFile, User, pkce_challenge, random_url_safe_text};
 use provider::{AuthorizationRequest, Provider};
 
 /// How long a user may take to sign in at the provider.
@@ -49,7 +49,7 @@ const RETURN_PATH_BYTES_MAX: usize = 2000;
 pub struct SignOn {
     provider: Arc<Provider>,
     sealer: Arc<SessionSealer>,
-    tokens: Arc<Tokens>,
+    tokens: Arc<TokensFile>,
     session_lifetime: Duration,
     /// Whether browsers reach the server over HTTPS, so that cookies are marked `Secure`.
     is_secure: bool,
@@ -133,7 +133,7 @@ impl SignOn {
     /// Checks the configuration. Returns `None` if single sign-on is disabled.
     pub fn new(
         config: &SignOnConfig,
-        tokens: Option<&Arc<Tokens>>,
+        tokens: Option<&Arc<TokensFile>>,
         clock: &SharedClock,
     ) -> anyhow::Result<Option<Self>> {
         config.check(tokens.is_some())?;
@@ -254,7 +254,7 @@ impl SignOn {
     }
 
     /// Redeems the code of `flamelake login`, and returns the JSON body that contains its session.
-    pub fn token(&self, request: &SessionRequest) -> Result<Session, StatusError> {
+    pub fn redeem_login_code(&self, request: &SessionRequest) -> Result<Session, StatusError> {
         let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));
         let fetched = fetched.ok_or_else(|| {
@@ -335,7 +335,7 @@ mod tests {
         5gaKMEItxmtDKHxmJXBLjSQaWUpXMRbyFMY_4u4G53rye1pFgQmSYEA2bssf6KS2kRNrIqZzlMlTIa5tDjXwfxMwtxYa3qrFZVzTW5RiwI6JzJ\
         0mn4rOIQdCMj8XHY_2epLAuPey3JC58HXRXVClopXtxaPQnWF95jQhGEeMAP1BvmF_VK8inw_aAaWk3CZh2Gr-J9FvActLC2yXEWk51Z0YQ";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.shared()).unwrap();
+        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
         let sign_in: PendingSignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
         assert_eq!(sign_in.to, "/explore");
         assert_eq!(pkce_challenge(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");

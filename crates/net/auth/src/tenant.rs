@@ -49,7 +49,7 @@ impl Tenants {
     }
 
     /// Returns the single tenant of a write. Fails with `unauthenticated` for any other number, as Grafana Pyroscope does.
-    pub fn single(&self) -> Result<&TenantId, StatusError> {
+    pub fn single_for_write(&self) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [] => Err(unauthenticated("no org id")),
             [tenant] => Ok(tenant),
@@ -59,7 +59,7 @@ impl Tenants {
 
     /// Returns the single tenant of a read that cannot merge tenants. Otherwise fails with an `invalid_argument` error that names the read
     /// as `what`.
-    pub fn exactly_one(&self, what: &str) -> Result<&TenantId, StatusError> {
+    pub fn single_for_read(&self, what: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
@@ -117,13 +117,13 @@ mod tests {
     fn off_means_anonymous_whatever_the_header_says() {
         let mut headers = HeaderMap::new();
         headers.insert(TENANT_HEADER, http::HeaderValue::from_static("a/b"));
-        assert_eq!(Tenancy::Single.tenants(&headers).unwrap().single().unwrap().as_str(), "anonymous");
+        assert_eq!(Tenancy::Single.tenants(&headers).unwrap().single_for_write().unwrap().as_str(), "anonymous");
     }
 
     #[test]
     fn one_of_two_is_refused() {
         let both = Tenants(TenantId::parse_list("a|b").unwrap());
-        assert_eq!(both.single().unwrap_err().code, ErrorCode::Unauthenticated);
-        assert_eq!(both.exactly_one("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
+        assert_eq!(both.single_for_write().unwrap_err().code, ErrorCode::Unauthenticated);
+        assert_eq!(both.single_for_read("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
     }
 }

@@ -112,7 +112,7 @@ pub struct FileToken {
 }
 
 /// The tokens and groups of a file that can be reloaded while the server runs.
-pub struct Tokens {
+pub struct TokensFile {
     path: PathBuf,
     state: RwLock<State>,
 }
@@ -126,7 +126,7 @@ struct State {
     deleted: HashMap<Holder, Arc<str>>,
 }
 
-impl Tokens {
+impl TokensFile {
     /// Reads the file at startup. Fails if it is invalid.
     pub fn open(path: &Path) -> Result<Self, TokensError> {
         let tokens = Self { path: path.to_owned(), state: RwLock::default() };
@@ -220,7 +220,7 @@ impl Tokens {
     }
 }
 
-impl fmt::Debug for Tokens {
+impl fmt::Debug for TokensFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tokens").field("path", &self.path).field("count", &self.count()).finish()
     }
@@ -345,8 +345,8 @@ mod tests {
             ("team-a,team-b", "push,query")
         );
         assert!(grant.rights.has(Right::Push) && !grant.rights.has(Right::Admin));
-        assert_eq!(grant.tenants.only(), None);
-        assert_eq!(TenantScope::parse("a").unwrap().only(), Some(&TenantId::parse("a").unwrap()));
+        assert_eq!(grant.tenants.single_tenant(), None);
+        assert_eq!(TenantScope::parse("a").unwrap().single_tenant(), Some(&TenantId::parse("a").unwrap()));
         assert!(TenantScope::parse("*").unwrap().allows(&TenantId::anonymous()));
         assert!(parse("").unwrap().is_empty());
     }
@@ -355,7 +355,7 @@ mod tests {
     fn a_blank_file_keeps_the_last_tokens_and_a_comment_revokes_them() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("{ABC} a push\n")).unwrap();
-        let tokens = Tokens::open(file.path()).unwrap();
+        let tokens = TokensFile::open(file.path()).unwrap();
         for blank in ["", "\r\n"] {
             std::fs::write(file.path(), blank).unwrap();
             assert!(matches!(tokens.reload(), Err(TokensError::Empty { .. })));
@@ -370,7 +370,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let text = "group:team%20a a query\ngroup:/b b,c query,delete the b's\ngroup:ops * admin\n";
         std::fs::write(file.path(), text).unwrap();
-        let tokens = Tokens::open(file.path()).unwrap();
+        let tokens = TokensFile::open(file.path()).unwrap();
         let groups = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(tokens.groups(), groups(&["/b", "ops", "team a"]));
         let may = |names: &[&str], needed| {
@@ -425,9 +425,9 @@ mod tests {
     fn the_last_good_file_holds() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens");
-        assert!(matches!(Tokens::open(&path), Err(TokensError::Read { .. })));
+        assert!(matches!(TokensFile::open(&path), Err(TokensError::Read { .. })));
         std::fs::write(&path, format!("{ABC} a push")).unwrap();
-        let tokens = Tokens::open(&path).unwrap();
+        let tokens = TokensFile::open(&path).unwrap();
         assert!(tokens.find(b"abc").is_some() && tokens.find(b"abd").is_none());
         assert!(!tokens.reload().unwrap());
         std::fs::write(&path, "nonsense").unwrap();
@@ -454,7 +454,7 @@ mod tests {
     #[test]
     fn fuzz_tokens_file() {
         let corpus = [format!("{ABC} team-a push\n# x\n"), format!("{ABC} * push,query,admin name\n")];
-        flamelake_testkit::fuzz::run("fuzz_tokens_file", &corpus.map(String::into_bytes), |input| {
+        flamelake_testkit::fuzz::fuzz_with_mutations("fuzz_tokens_file", &corpus.map(String::into_bytes), |input| {
             let _ = parse(&String::from_utf8_lossy(input));
         });
     }

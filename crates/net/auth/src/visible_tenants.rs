@@ -19,7 +19,7 @@ pub enum VisibleTenants {
 
 impl VisibleTenants {
     /// Whether the metrics may name `tenant`.
-    pub fn has(&self, tenant: &str) -> bool {
+    pub fn includes(&self, tenant: &str) -> bool {
         match self {
             Self::None => false,
             Self::Scope(scope) => TenantId::parse(tenant).is_ok_and(|tenant| scope.allows(&tenant)),

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flamelake_model::TenantId;
-use flamelake_ring::{FORMAT, Member, MemberId, MemberStatus, RingKey, Role, Snapshot, State, choose_tokens};
+use flamelake_ring::{
+    MEMBER_FORMAT_VERSION, Member, MemberId, MemberStatus, RingHash, RingSnapshot, Role, State, choose_ring_tokens,
+};
 use ulid::Ulid;
 
 const TOKENS: usize = 128;
@@ -16,9 +18,9 @@ const KEYS: u32 = 100_000;
 
 fn member(number: usize, others: &[Member]) -> Member {
     let name = format!("ingester-{number}");
-    let tokens = choose_tokens(&name, &[], TOKENS, &others.iter().collect::<Vec<_>>());
+    let tokens = choose_ring_tokens(&name, &[], TOKENS, &others.iter().collect::<Vec<_>>());
     Member {
-        format: FORMAT,
+        format: MEMBER_FORMAT_VERSION,
         id: MemberId::parse(&name).expect("a plain name"),
         incarnation: Ulid::from_parts(1, 1),
         roles: vec![Role::Ingester],
@@ -36,17 +38,17 @@ fn member(number: usize, others: &[Member]) -> Member {
     }
 }
 
-fn snapshot(members: &[Member]) -> Snapshot {
+fn snapshot(members: &[Member]) -> RingSnapshot {
     let seen = |member: &Member| MemberStatus::new(Arc::new(member.clone()), true, false);
-    Snapshot::new(1, members.iter().map(seen).collect())
+    RingSnapshot::new(1, members.iter().map(seen).collect())
 }
 
-fn keys() -> Vec<RingKey> {
+fn keys() -> Vec<RingHash> {
     let tenant = TenantId::anonymous();
-    (0..KEYS).map(|number| RingKey::for_service(&tenant, &format!("service-{number}"))).collect()
+    (0..KEYS).map(|number| RingHash::for_service(&tenant, &format!("service-{number}"))).collect()
 }
 
-fn owners(snapshot: &Snapshot, keys: &[RingKey]) -> Vec<MemberId> {
+fn owners(snapshot: &RingSnapshot, keys: &[RingHash]) -> Vec<MemberId> {
     keys.iter().map(|key| snapshot.ingesters_for(*key, 1)[0].id.clone()).collect()
 }
 
@@ -63,7 +65,7 @@ fn main() {
         let started = Instant::now();
         let before = snapshot(&members);
         let built = started.elapsed();
-        let shares = before.shares(Role::Ingester);
+        let shares = before.ring_fraction_by_member(Role::Ingester);
         let largest = shares.iter().map(|(_, share)| *share).fold(0.0, f64::max) * size as f64;
         let bytes: usize = members.iter().map(|member| member.to_json().len()).sum();
         let started = Instant::now();

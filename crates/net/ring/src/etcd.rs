@@ -18,10 +18,13 @@ use futures::StreamExt as _;
 
 use crate::config::RingConfig;
 use crate::error::StoreError;
-use crate::store::{Batch, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, Write};
+use crate::store::{
+    ChangeBatch, ChangeBatchStream, KeyListing, KeyWrite, LeaseId, MemberStore, Revision, RevisionPrecondition,
+    Transaction,
+};
 use endpoints::Endpoints;
 use keys::Keys;
-pub use names::EtcdNames;
+pub use names::EtcdNameRegistry;
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -81,7 +84,7 @@ fn is_not_found(error: &Error) -> bool {
 
 #[async_trait]
 impl MemberStore for EtcdStore {
-    async fn list(&self) -> Result<Listing, StoreError> {
+    async fn list(&self) -> Result<KeyListing, StoreError> {
         let answer = self.call("list members", |client| {
             let root = self.keys.root();
             async move {
@@ -92,10 +95,10 @@ impl MemberStore for EtcdStore {
         let answer = answer.await?;
         let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
         let keys = answer.kvs().iter().filter_map(|kv| self.keys.read(kv.key(), Some((kv.value(), kv.mod_revision()))));
-        Ok(Listing { revision, keys: keys.collect() })
+        Ok(KeyListing { revision, keys: keys.collect() })
     }
 
-    async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
+    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
         let stream = self.call("watch members", |client| {
             let root = self.keys.root();
             async move {
@@ -170,32 +173,32 @@ impl MemberStore for EtcdStore {
 }
 
 impl EtcdStore {
-    fn guard(&self, guard: &Guard) -> Compare {
+    fn guard(&self, guard: &RevisionPrecondition) -> Compare {
         let (key, revision) = match guard {
-            Guard::Member(id, revision) => (self.keys.member(id), revision),
-            Guard::Alive(id, revision) => (self.keys.alive(id), revision),
-            Guard::Epoch(revision) => (self.keys.epoch(), revision),
+            RevisionPrecondition::Member(id, revision) => (self.keys.member(id), revision),
+            RevisionPrecondition::Alive(id, revision) => (self.keys.alive(id), revision),
+            RevisionPrecondition::Epoch(revision) => (self.keys.epoch(), revision),
         };
         Compare::mod_revision(key, CompareOp::Equal, *revision)
     }
 
-    fn write(&self, write: Write) -> TxnOp {
+    fn write(&self, write: KeyWrite) -> TxnOp {
         match write {
-            Write::Member(member) => TxnOp::put(self.keys.member(&member.id), member.to_json(), None),
-            Write::DropMember(id) => TxnOp::delete(self.keys.member(&id), None),
-            Write::Alive(id, alive, lease) => {
+            KeyWrite::Member(member) => TxnOp::put(self.keys.member(&member.id), member.to_json(), None),
+            KeyWrite::DropMember(id) => TxnOp::delete(self.keys.member(&id), None),
+            KeyWrite::Alive(id, alive, lease) => {
                 TxnOp::put(self.keys.alive(&id), keys::json(&alive), Some(PutOptions::new().with_lease(lease)))
             }
-            Write::DropAlive(id) => TxnOp::delete(self.keys.alive(&id), None),
-            Write::Forget(id) => TxnOp::put(self.keys.forget(&id), "{}", None),
-            Write::DropForget(id) => TxnOp::delete(self.keys.forget(&id), None),
-            Write::Epoch(epoch) => TxnOp::put(self.keys.epoch(), epoch.to_string(), None),
-            Write::Origin(origin) => TxnOp::put(self.keys.origin(), origin.to_string(), None),
+            KeyWrite::DropAlive(id) => TxnOp::delete(self.keys.alive(&id), None),
+            KeyWrite::Forget(id) => TxnOp::put(self.keys.forget(&id), "{}", None),
+            KeyWrite::DropForget(id) => TxnOp::delete(self.keys.forget(&id), None),
+            KeyWrite::Epoch(epoch) => TxnOp::put(self.keys.epoch(), epoch.to_string(), None),
+            KeyWrite::Origin(origin) => TxnOp::put(self.keys.origin(), origin.to_string(), None),
         }
     }
 }
 
-async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> Result<Batch, StoreError> {
+async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> Result<ChangeBatch, StoreError> {
     let cut = |message: &str| StoreError::Unavailable { action: "watch members", message: message.to_owned() };
     let answer = loop {
         let answer = stream.message().await.map_err(|error| store_error("watch members", &error))?;
@@ -217,7 +220,7 @@ async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> R
         let value = (event.event_type() == EventType::Put).then(|| (kv.value(), kv.mod_revision()));
         keys.read(kv.key(), value)
     };
-    Ok(Batch { revision, changes: answer.events().iter().filter_map(change).collect() })
+    Ok(ChangeBatch { revision, changes: answer.events().iter().filter_map(change).collect() })
 }
 
 impl std::fmt::Debug for EtcdStore {

@@ -2,14 +2,14 @@
 
 use ulid::Ulid;
 
-use crate::key::RingKey;
-use crate::member::{FORMAT, Member, MemberId, Role, State};
+use crate::key::RingHash;
+use crate::member::{MEMBER_FORMAT_VERSION, Member, MemberId, Role, State};
 use crate::token_ring::TokenRing;
 
 /// Creates a cluster member in the active state, without positions on the hash ring.
 pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
     Member {
-        format: FORMAT,
+        format: MEMBER_FORMAT_VERSION,
         id: MemberId::parse(name).unwrap(),
         incarnation: Ulid::from_parts(1, 1),
         roles: roles.to_vec(),
@@ -34,7 +34,7 @@ pub(crate) fn cluster(size: usize, zones: &[&str]) -> Vec<Member> {
     for index in 0..size {
         let name = format!("m-{index:02}");
         let others: Vec<&Member> = members.iter().collect();
-        let tokens = crate::tokens::choose_tokens(&name, &[], 64, &others);
+        let tokens = crate::tokens::choose_ring_tokens(&name, &[], 64, &others);
         let zone = if zones.is_empty() { "" } else { zones[index % zones.len()] };
         let roles = [Role::Ingester, Role::StoreGateway, Role::Compactor];
         members.push(Member { tokens, zone: zone.to_owned(), ..member(&name, &roles) });
@@ -47,6 +47,8 @@ pub(crate) fn owners_of(members: &[Member], keys: &[u32]) -> Vec<String> {
     let mut sorted: Vec<&Member> = members.iter().collect();
     sorted.sort_by(|a, b| a.id.cmp(&b.id));
     let ring = TokenRing::new(sorted.iter().map(|member| (member.tokens.as_slice(), member.zone.as_str())));
-    let owner = |key: &u32| ring.first(RingKey(*key), |_| true).map_or(String::new(), |at| sorted[at].id.to_string());
+    let owner = |key: &u32| {
+        ring.first_usable_member(RingHash(*key), |_| true).map_or(String::new(), |at| sorted[at].id.to_string())
+    };
     keys.iter().map(owner).collect()
 }

@@ -7,9 +7,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// One of the 2³² positions on the consistent-hash ring. The hash functions are fixed across releases, because all processes of a cluster
 /// must compute the same positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RingKey(pub u32);
+pub struct RingHash(pub u32);
 
-impl RingKey {
+impl RingHash {
     /// The ring position that assigns a tenant's service to an ingester. One ingester then holds all the functions and stacks of that
     /// service.
     pub fn for_service(tenant: &TenantId, service: &str) -> Self {
@@ -64,10 +64,10 @@ mod tests {
     fn keys_stay_where_they_are() {
         let tenant = TenantId::anonymous();
         let keys = [
-            RingKey::for_service(&tenant, "checkout"),
-            RingKey::for_block(Ulid::from_parts(1, 2)),
-            RingKey::for_tenant(&tenant),
+            RingHash::for_service(&tenant, "checkout"),
+            RingHash::for_block(Ulid::from_parts(1, 2)),
+            RingHash::for_tenant(&tenant),
         ];
-        assert_eq!(keys, [RingKey(325_758_979), RingKey(703_362_212), RingKey(520_474_859)]);
+        assert_eq!(keys, [RingHash(325_758_979), RingHash(703_362_212), RingHash(520_474_859)]);
     }
 }

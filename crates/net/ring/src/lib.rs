@@ -4,7 +4,7 @@
 //! nothing else changes (promise P6 in `ARCHITECTURE.md`). Data safety never depends on the ring: the ring decides which member *tries* to
 //! write, and put-if-absent decides which one wins.
 //!
-//! This crate does not depend on the roles, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`], [`choose_tokens`])
+//! This crate does not depend on the roles, the write-ahead log or the catalog. The model ([`RingSnapshot`], [`TokenRing`], [`choose_ring_tokens`])
 //! does no I/O.
 //!
 //! Terms that the modules use:
@@ -39,17 +39,21 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{RingError, StoreError};
-pub use etcd::{EtcdNames, EtcdStore, open_member_store};
-pub use key::RingKey;
-pub use member::{Alive, Announcement, FORMAT, Member, MemberId, Role, State, TOKENS_MAX};
-pub use membership::{Instance, Membership};
+pub use etcd::{EtcdNameRegistry, EtcdStore, open_member_store};
+pub use key::RingHash;
+pub use member::{
+    LivenessRecord, MEMBER_FORMAT_VERSION, Member, MemberAnnouncement, MemberId, RING_TOKENS_PER_MEMBER_MAX, Role,
+    State,
+};
+pub use membership::{MemberIdentity, Membership};
 pub use memory::MemoryStore;
-pub use page::{report, routes};
+pub use page::{build_ring_report, ring_admin_routes};
 pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
-pub use snapshot::{MemberStatus, Snapshot};
-pub use spread::Spread;
+pub use snapshot::{MemberStatus, RingSnapshot};
+pub use spread::IngesterSpread;
 pub use store::{
-    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, VersionedValue, Write,
+    ChangeBatch, ChangeBatchStream, KeyChange, KeyListing, KeyWrite, LeaseId, MemberStore, Revision,
+    RevisionPrecondition, Transaction, VersionedValue,
 };
 pub use token_ring::TokenRing;
-pub use tokens::choose_tokens;
+pub use tokens::choose_ring_tokens;

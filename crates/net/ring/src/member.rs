@@ -5,12 +5,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
-use crate::spread::Spread;
+use crate::spread::IngesterSpread;
 
 /// The version of the format in which this release stores member records.
-pub const FORMAT: u32 = 1;
+pub const MEMBER_FORMAT_VERSION: u32 = 1;
 /// Maximum number of tokens (positions on the hash ring) per member.
-pub const TOKENS_MAX: usize = 4096;
+pub const RING_TOKENS_PER_MEMBER_MAX: usize = 4096;
 const ID_BYTES_MAX: usize = 128;
 
 /// The name of a member: 1 to 128 letters, digits, `-`, `_` or `.`. It is also used as a folder name, so `.` and `..` are invalid.
@@ -86,7 +86,7 @@ impl Role {
     }
 
     /// Whether processes with this role get their services, blocks or tenants by their tokens (positions on the hash ring).
-    pub fn has_tokens(self) -> bool {
+    pub fn uses_hash_ring(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
 }
@@ -121,19 +121,19 @@ impl State {
 /// State that a member publishes to the other members, and updates while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Announcement {
+pub struct MemberAnnouncement {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
     /// The tenants and services whose pushes this process has found too heavy for a single ingester.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub spreads: Vec<Spread>,
+    pub spreads: Vec<IngesterSpread>,
 }
 
-/// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`Alive`]).
+/// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`LivenessRecord`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The [`FORMAT`] in which the record was written.
+    /// The [`MEMBER_FORMAT_VERSION`] in which the record was written.
     pub format: u32,
     /// The member's name.
     pub id: MemberId,
@@ -160,12 +160,12 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
     /// The highest format version of catalogs and blocks that the member's release can read, regardless of its settings. Read it through
-    /// [`Member::readable_format`].
+    /// [`Member::newest_readable_format_version`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
-    pub announcement: Announcement,
+    pub announcement: MemberAnnouncement,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.
@@ -183,7 +183,7 @@ impl Member {
 
     /// The highest format version of catalogs and blocks that the member's release can read. Older releases do not report it: they read
     /// format 2 if they set `storage_format`, and otherwise format 1.
-    pub fn readable_format(&self) -> u32 {
+    pub fn newest_readable_format_version(&self) -> u32 {
         self.reads_format.unwrap_or(if self.storage_format.is_some() { 2 } else { 1 })
     }
 
@@ -200,9 +200,9 @@ impl Member {
     /// Decodes the record stored under `id`. The error says why it is unusable.
     pub fn from_json(id: &MemberId, bytes: &[u8]) -> Result<Self, String> {
         let mut member: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if member.format > FORMAT {
+        if member.format > MEMBER_FORMAT_VERSION {
             return Err(format!(
-                "the member record has format {}, which is newer than the supported format {FORMAT}",
+                "the member record has format {}, which is newer than the supported format {MEMBER_FORMAT_VERSION}",
                 member.format
             ));
         }
@@ -212,9 +212,9 @@ impl Member {
                 member.id
             ));
         }
-        if member.tokens.len() > TOKENS_MAX {
+        if member.tokens.len() > RING_TOKENS_PER_MEMBER_MAX {
             return Err(format!(
-                "the member record has {} tokens, more than the maximum of {TOKENS_MAX}",
+                "the member record has {} tokens, more than the maximum of {RING_TOKENS_PER_MEMBER_MAX}",
                 member.tokens.len()
             ));
         }
@@ -226,7 +226,7 @@ impl Member {
 
 /// The record that shows that a member's process is running. It is attached to an etcd lease, and disappears when the lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Alive {
+pub struct LivenessRecord {
     /// Identifies the run of the member's process that wrote this record. Each start generates a new value.
     pub incarnation: Ulid,
     /// When this run of the member's process started, in Unix milliseconds.

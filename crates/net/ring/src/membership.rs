@@ -12,10 +12,10 @@ use tracing::{error, info, warn};
 use ulid::Ulid;
 
 use crate::error::{RingError, StoreError};
-use crate::member::{Alive, Announcement, FORMAT, Member, MemberId, Role, State};
+use crate::member::{LivenessRecord, MEMBER_FORMAT_VERSION, Member, MemberAnnouncement, MemberId, Role, State};
 use crate::shared::{Shared, is_registered};
-use crate::store::{Guard, LeaseId, MemberStore, Transaction, Write};
-use crate::tokens::choose_tokens;
+use crate::store::{KeyWrite, LeaseId, MemberStore, RevisionPrecondition, Transaction};
+use crate::tokens::choose_ring_tokens;
 use crate::view::View;
 
 /// Maximum number of attempts for a transaction that conflicts with those of other members.
@@ -24,7 +24,7 @@ const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 
 /// The identity under which this process registers.
 #[derive(Clone, Debug)]
-pub struct Instance {
+pub struct MemberIdentity {
     /// The member's name, which is unique in the cluster and stays the same after a restart.
     pub id: MemberId,
     /// Identifies this run of the process, and must differ at each start. The id of the write-ahead log that this run opens is a suitable
@@ -48,7 +48,7 @@ pub struct Instance {
     pub reads_format: Option<u32>,
 }
 
-/// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave), [`pause`](Self::pause) or
+/// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave), [`pause_for_restart`](Self::pause_for_restart) or
 /// drop. After a drop, the lease expires by itself.
 #[derive(Debug)]
 pub struct Membership {
@@ -63,13 +63,13 @@ impl Membership {
     pub(crate) async fn join(
         shared: Arc<Shared>,
         store: Arc<dyn MemberStore>,
-        instance: Instance,
+        instance: MemberIdentity,
         state: State,
     ) -> Result<Self, RingError> {
         let own = Registration {
             instance,
             state,
-            announcement: Announcement::default(),
+            announcement: MemberAnnouncement::default(),
             read_only_since_ms: None,
             tokens: Vec::new(),
             lease: None,
@@ -93,11 +93,11 @@ impl Membership {
     }
 
     /// Completes when another process has registered under this id. This process must then stop writing and exit.
-    pub async fn superseded(&self) {
+    pub async fn wait_until_superseded(&self) {
         self.registrar.superseded.cancelled().await;
     }
 
-    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`superseded`](Self::superseded), it can
+    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`wait_until_superseded`](Self::wait_until_superseded), it can
     /// be used by tasks that outlive this value.
     pub fn superseded_token(&self) -> CancellationToken {
         self.registrar.superseded.clone()
@@ -112,7 +112,7 @@ impl Membership {
     /// Publishes this process's changing values, such as the newest catalog format that it has seen, to the other members. They replace the
     /// values published before.
     #[boxed]
-    pub async fn announce(&self, announcement: &Announcement) -> Result<(), RingError> {
+    pub async fn announce(&self, announcement: &MemberAnnouncement) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
@@ -137,7 +137,7 @@ impl Membership {
 
     /// Prepares for a restart: the process remains a member, but revokes its lease so that others see at once that it is down.
     #[boxed]
-    pub async fn pause(self) -> Result<(), RingError> {
+    pub async fn pause_for_restart(self) -> Result<(), RingError> {
         self.end(false).await
     }
 
@@ -163,9 +163,9 @@ struct Registrar {
 /// The desired state of this process's registration, which may not be written yet.
 #[derive(Debug)]
 struct Registration {
-    instance: Instance,
+    instance: MemberIdentity,
     state: State,
-    announcement: Announcement,
+    announcement: MemberAnnouncement,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,
@@ -177,13 +177,22 @@ impl Registration {
     }
 
     fn member(&self, registered_at_ms: i64) -> Member {
-        let Instance { id, incarnation, roles, address, zone, log_url, opens_marks, storage_format, reads_format } =
-            self.instance.clone();
+        let MemberIdentity {
+            id,
+            incarnation,
+            roles,
+            address,
+            zone,
+            log_url,
+            opens_marks,
+            storage_format,
+            reads_format,
+        } = self.instance.clone();
         let tokens = self.tokens.clone();
         let state = self.state;
         let read_only_since_ms = self.read_only_since_ms;
         Member {
-            format: FORMAT,
+            format: MEMBER_FORMAT_VERSION,
             id,
             incarnation,
             roles,
@@ -257,18 +266,21 @@ impl Registrar {
             // one that this process has seen. Continue above both, so that the epoch never falls.
             let epoch = view.epoch().max(self.shared.snapshot().epoch()) + 1;
             let mut writes = vec![
-                Write::Member(Member { tokens: tokens.clone(), ..own.member(registered_at_ms) }),
-                Write::Alive(id.clone(), self.alive(own), lease),
-                Write::DropForget(id.clone()),
-                Write::Epoch(epoch),
+                KeyWrite::Member(Member { tokens: tokens.clone(), ..own.member(registered_at_ms) }),
+                KeyWrite::Alive(id.clone(), self.alive(own), lease),
+                KeyWrite::DropForget(id.clone()),
+                KeyWrite::Epoch(epoch),
             ];
             // The first member that registers writes a random id into the store. If other processes later see a different id, they know
             // that the store has lost its data.
             if view.origin.is_none() {
-                writes.push(Write::Origin(Ulid::from_parts(self.now_ms().unsigned_abs(), self.shared.clock.random())));
+                writes
+                    .push(KeyWrite::Origin(Ulid::from_parts(self.now_ms().unsigned_abs(), self.shared.clock.random())));
             }
-            let guards =
-                vec![Guard::Epoch(view.epoch_revision()), Guard::Member(id.clone(), view.member_revision(&id))];
+            let guards = vec![
+                RevisionPrecondition::Epoch(view.epoch_revision()),
+                RevisionPrecondition::Member(id.clone(), view.member_revision(&id)),
+            ];
             let transaction = Transaction { guards, writes };
             if self.store.commit(transaction).await? {
                 own.tokens = tokens;
@@ -283,15 +295,15 @@ impl Registrar {
         Err(RingError::Contended)
     }
 
-    fn alive(&self, own: &Registration) -> Alive {
+    fn alive(&self, own: &Registration) -> LivenessRecord {
         let incarnation = own.instance.incarnation;
-        Alive { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
+        LivenessRecord { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
     /// Chooses this member's tokens (positions on the hash ring). It takes into account the tokens of all members that are on the ring of
     /// one of its roles.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
-        let owning = |role: &&Role| role.has_tokens();
+        let owning = |role: &&Role| role.uses_hash_ring();
         let roles: Vec<Role> = own.instance.roles.iter().filter(owning).copied().collect();
         if roles.is_empty() {
             return Vec::new();
@@ -300,7 +312,7 @@ impl Registrar {
         let others: Vec<&Member> =
             others.filter(|member| member.id != *own.id() && roles.iter().any(|role| member.has_role(*role))).collect();
         let count = usize::try_from(self.shared.config.tokens).unwrap_or(usize::MAX);
-        choose_tokens(own.id().as_str(), &own.tokens, count, &others)
+        choose_ring_tokens(own.id().as_str(), &own.tokens, count, &others)
     }
 
     /// Renews and returns the current lease, or gets a new one if it has expired.
@@ -405,11 +417,11 @@ impl Registrar {
             guards: vec![
                 // Other members may have joined while this process was down, without waiting for it to see them. This precondition fails if
                 // the member list has changed since `view`. So the list version (epoch) that is recorded below includes all those members.
-                Guard::Epoch(view.epoch_revision()),
-                Guard::Member(id.clone(), stored.revision),
-                Guard::Alive(id.clone(), view.alive_revision(&id)),
+                RevisionPrecondition::Epoch(view.epoch_revision()),
+                RevisionPrecondition::Member(id.clone(), stored.revision),
+                RevisionPrecondition::Alive(id.clone(), view.alive_revision(&id)),
             ],
-            writes: vec![Write::Alive(id.clone(), self.alive(own), lease)],
+            writes: vec![KeyWrite::Alive(id.clone(), self.alive(own), lease)],
         };
         if self.store.commit(transaction).await? {
             self.shared.presence.begin(view.epoch(), renewed_at);
@@ -434,8 +446,8 @@ impl Registrar {
             if member == *stored.value {
                 return Ok(());
             }
-            let guards = vec![Guard::Member(id, stored.revision)];
-            if self.store.commit(Transaction { guards, writes: vec![Write::Member(member)] }).await? {
+            let guards = vec![RevisionPrecondition::Member(id, stored.revision)];
+            if self.store.commit(Transaction { guards, writes: vec![KeyWrite::Member(member)] }).await? {
                 return Ok(());
             }
             self.back_off(round).await;
@@ -474,10 +486,13 @@ impl Registrar {
         let Some(member) = self.shared.remembered().into_iter().next() else { return };
         let view = self.shared.view();
         let transaction = Transaction {
-            guards: vec![Guard::Epoch(view.epoch_revision()), Guard::Member(member.id.clone(), 0)],
+            guards: vec![
+                RevisionPrecondition::Epoch(view.epoch_revision()),
+                RevisionPrecondition::Member(member.id.clone(), 0),
+            ],
             writes: vec![
-                Write::Member(Member::clone(&member)),
-                Write::Epoch(view.epoch().max(self.shared.snapshot().epoch()) + 1),
+                KeyWrite::Member(Member::clone(&member)),
+                KeyWrite::Epoch(view.epoch().max(self.shared.snapshot().epoch()) + 1),
             ],
         };
         match self.store.commit(transaction).await {
@@ -517,15 +532,15 @@ impl Registrar {
 pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -> Transaction {
     Transaction {
         guards: vec![
-            Guard::Epoch(view.epoch_revision()),
-            Guard::Member(id.clone(), view.member_revision(id)),
-            Guard::Alive(id.clone(), view.alive_revision(id)),
+            RevisionPrecondition::Epoch(view.epoch_revision()),
+            RevisionPrecondition::Member(id.clone(), view.member_revision(id)),
+            RevisionPrecondition::Alive(id.clone(), view.alive_revision(id)),
         ],
         writes: vec![
-            Write::DropMember(id.clone()),
-            Write::DropAlive(id.clone()),
-            Write::DropForget(id.clone()),
-            Write::Epoch(view.epoch().max(epoch_seen) + 1),
+            KeyWrite::DropMember(id.clone()),
+            KeyWrite::DropAlive(id.clone()),
+            KeyWrite::DropForget(id.clone()),
+            KeyWrite::Epoch(view.epoch().max(epoch_seen) + 1),
         ],
     }
 }

@@ -11,9 +11,10 @@ use tokio::sync::watch;
 use ulid::Ulid;
 
 use crate::error::StoreError;
-use crate::member::{Alive, Member, MemberId};
+use crate::member::{LivenessRecord, Member, MemberId};
 use crate::store::{
-    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, VersionedValue, Write,
+    ChangeBatch, ChangeBatchStream, KeyChange, KeyListing, KeyWrite, LeaseId, MemberStore, Revision,
+    RevisionPrecondition, Transaction, VersionedValue,
 };
 
 /// The number of transactions kept so that a watch can start at an earlier revision. Older ones are dropped, as in a compaction of etcd.
@@ -32,13 +33,13 @@ pub struct MemoryStore {
 struct Keys {
     revision: Revision,
     members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
-    alive: BTreeMap<MemberId, (VersionedValue<Alive>, LeaseId)>,
+    alive: BTreeMap<MemberId, (VersionedValue<LivenessRecord>, LeaseId)>,
     forget: BTreeSet<MemberId>,
     epoch: Option<VersionedValue<u64>>,
     origin: Option<VersionedValue<Ulid>>,
     leases: BTreeSet<LeaseId>,
     leases_granted: LeaseId,
-    history: VecDeque<Batch>,
+    history: VecDeque<ChangeBatch>,
     compacted: Revision,
     down: bool,
     /// Incremented to end all current watches.
@@ -66,7 +67,7 @@ impl MemoryStore {
     }
 
     /// Injects a fault: all watches end.
-    pub fn cut_watches(&self) {
+    pub fn end_all_watches(&self) {
         self.edit(|keys| keys.generation += 1);
     }
 
@@ -111,17 +112,23 @@ impl MemoryStore {
 }
 
 impl Keys {
-    fn holds(&self, guard: &Guard) -> bool {
+    fn holds(&self, guard: &RevisionPrecondition) -> bool {
         match guard {
-            Guard::Member(id, revision) => self.members.get(id).map_or(0, |stored| stored.revision) == *revision,
-            Guard::Alive(id, revision) => self.alive.get(id).map_or(0, |(stored, _)| stored.revision) == *revision,
-            Guard::Epoch(revision) => self.epoch.as_ref().map_or(0, |stored| stored.revision) == *revision,
+            RevisionPrecondition::Member(id, revision) => {
+                self.members.get(id).map_or(0, |stored| stored.revision) == *revision
+            }
+            RevisionPrecondition::Alive(id, revision) => {
+                self.alive.get(id).map_or(0, |(stored, _)| stored.revision) == *revision
+            }
+            RevisionPrecondition::Epoch(revision) => {
+                self.epoch.as_ref().map_or(0, |stored| stored.revision) == *revision
+            }
         }
     }
 
     fn commit(&mut self, transaction: Transaction) -> bool {
         let alive_under_no_lease =
-            |write: &Write| matches!(write, Write::Alive(_, _, lease) if !self.leases.contains(lease));
+            |write: &KeyWrite| matches!(write, KeyWrite::Alive(_, _, lease) if !self.leases.contains(lease));
         if !transaction.guards.iter().all(|guard| self.holds(guard))
             || transaction.writes.iter().any(alive_under_no_lease)
         {
@@ -133,52 +140,52 @@ impl Keys {
         true
     }
 
-    fn record_batch(&mut self, changes: Vec<Change>) {
-        self.history.push_back(Batch { revision: self.revision, changes });
+    fn record_batch(&mut self, changes: Vec<KeyChange>) {
+        self.history.push_back(ChangeBatch { revision: self.revision, changes });
         if self.history.len() > HISTORY_MAX {
             self.compacted = self.history.pop_front().map_or(self.compacted, |batch| batch.revision);
         }
     }
 
-    fn write(&mut self, write: Write) -> Change {
+    fn write(&mut self, write: KeyWrite) -> KeyChange {
         let revision = self.revision;
         match write {
-            Write::Member(member) => {
+            KeyWrite::Member(member) => {
                 let id = member.id.clone();
                 let stored = VersionedValue { value: Arc::new(member), revision };
                 self.members.insert(id.clone(), stored.clone());
-                Change::Member(id, Some(stored))
+                KeyChange::Member(id, Some(stored))
             }
-            Write::DropMember(id) => {
+            KeyWrite::DropMember(id) => {
                 self.members.remove(&id);
-                Change::Member(id, None)
+                KeyChange::Member(id, None)
             }
-            Write::Alive(id, alive, lease) => {
+            KeyWrite::Alive(id, alive, lease) => {
                 let stored = VersionedValue { value: alive, revision };
                 self.alive.insert(id.clone(), (stored.clone(), lease));
-                Change::Alive(id, Some(stored))
+                KeyChange::Alive(id, Some(stored))
             }
-            Write::DropAlive(id) => {
+            KeyWrite::DropAlive(id) => {
                 self.alive.remove(&id);
-                Change::Alive(id, None)
+                KeyChange::Alive(id, None)
             }
-            Write::Forget(id) => {
+            KeyWrite::Forget(id) => {
                 self.forget.insert(id.clone());
-                Change::Forget(id, true)
+                KeyChange::Forget(id, true)
             }
-            Write::DropForget(id) => {
+            KeyWrite::DropForget(id) => {
                 self.forget.remove(&id);
-                Change::Forget(id, false)
+                KeyChange::Forget(id, false)
             }
-            Write::Epoch(epoch) => {
+            KeyWrite::Epoch(epoch) => {
                 let stored = VersionedValue { value: epoch, revision };
                 self.epoch = Some(stored.clone());
-                Change::Epoch(Some(stored))
+                KeyChange::Epoch(Some(stored))
             }
-            Write::Origin(origin) => {
+            KeyWrite::Origin(origin) => {
                 let stored = VersionedValue { value: origin, revision };
                 self.origin = Some(stored.clone());
-                Change::Origin(Some(stored))
+                KeyChange::Origin(Some(stored))
             }
         }
     }
@@ -191,22 +198,22 @@ impl Keys {
             return;
         }
         self.revision += 1;
-        let changes = gone.into_iter().map(|id| self.write(Write::DropAlive(id))).collect();
+        let changes = gone.into_iter().map(|id| self.write(KeyWrite::DropAlive(id))).collect();
         self.record_batch(changes);
     }
 
-    fn listing(&self) -> Listing {
-        let members = self.members.iter().map(|(id, stored)| Change::Member(id.clone(), Some(stored.clone())));
-        let alive = self.alive.iter().map(|(id, (stored, _))| Change::Alive(id.clone(), Some(stored.clone())));
-        let forget = self.forget.iter().map(|id| Change::Forget(id.clone(), true));
-        let epoch = self.epoch.clone().map(|stored| Change::Epoch(Some(stored)));
-        let origin = self.origin.clone().map(|stored| Change::Origin(Some(stored)));
+    fn listing(&self) -> KeyListing {
+        let members = self.members.iter().map(|(id, stored)| KeyChange::Member(id.clone(), Some(stored.clone())));
+        let alive = self.alive.iter().map(|(id, (stored, _))| KeyChange::Alive(id.clone(), Some(stored.clone())));
+        let forget = self.forget.iter().map(|id| KeyChange::Forget(id.clone(), true));
+        let epoch = self.epoch.clone().map(|stored| KeyChange::Epoch(Some(stored)));
+        let origin = self.origin.clone().map(|stored| KeyChange::Origin(Some(stored)));
         let keys = members.chain(alive).chain(forget).chain(epoch).chain(origin).collect();
-        Listing { revision: self.revision, keys }
+        KeyListing { revision: self.revision, keys }
     }
 
     /// Returns the changes of the first transaction after revision `after`, if there is one.
-    fn next(&self, after: Revision, generation: u64) -> Result<Option<Batch>, StoreError> {
+    fn next(&self, after: Revision, generation: u64) -> Result<Option<ChangeBatch>, StoreError> {
         if self.down || self.generation != generation {
             return Err(StoreError::Unavailable {
                 action: "watch",
@@ -222,11 +229,11 @@ impl Keys {
 
 #[async_trait]
 impl MemberStore for MemoryStore {
-    async fn list(&self) -> Result<Listing, StoreError> {
+    async fn list(&self) -> Result<KeyListing, StoreError> {
         self.edit_if_up("list members", |keys| keys.listing())
     }
 
-    async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
+    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
         let generation = self.edit_if_up("watch", |keys| keys.generation)?;
         let keys = Arc::clone(&self.keys);
         let changed = self.changed.subscribe();

@@ -24,15 +24,15 @@ const POLICY: &str =
 const LOST: &str = "acknowledged profiles that were only in its write-ahead log, and not yet in blocks, are lost";
 
 /// The ring's routes. Serve them on the admin port only, because `POST /ring/forget` changes the cluster.
-pub fn routes(ring: RingHandle) -> Router {
+pub fn ring_admin_routes(ring: RingHandle) -> Router {
     Router::new().route("/ring", get(show)).route("/ring/forget", post(forget)).with_state(ring)
 }
 
 /// The answer of `GET /ring?format=json`.
-pub fn report(ring: &RingHandle) -> RingReport {
+pub fn build_ring_report(ring: &RingHandle) -> RingReport {
     let snapshot = ring.snapshot();
     let mut shares: BTreeMap<&MemberId, BTreeMap<String, f64>> = BTreeMap::new();
-    let owned = Role::ALL.map(|role| (role, snapshot.shares(role)));
+    let owned = Role::ALL.map(|role| (role, snapshot.ring_fraction_by_member(role)));
     for (role, members) in &owned {
         for (member, share) in members {
             shares.entry(&member.id).or_default().insert(role.name().to_owned(), *share);
@@ -73,15 +73,15 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
     let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let json = format.format == "json" || (format.format.is_empty() && accept.starts_with("application/json"));
     if json {
-        Json(report(&ring)).into_response()
+        Json(build_ring_report(&ring)).into_response()
     } else {
-        ([(header::CONTENT_SECURITY_POLICY, POLICY)], Html(html::page(&report(&ring)))).into_response()
+        ([(header::CONTENT_SECURITY_POLICY, POLICY)], Html(html::page(&build_ring_report(&ring)))).into_response()
     }
 }
 
 async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): Form<ForgetForm>) -> Response {
     let outcome = match MemberId::parse(&form.id) {
-        Ok(id) => ring.forget(&id, form.accept_loss).await,
+        Ok(id) => ring.forget_dead_member(&id, form.accept_loss).await,
         Err(message) => return (StatusCode::BAD_REQUEST, message + "\n").into_response(),
     };
     let from_page = headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use flamelake_runtime::clock::{Moment, SharedClock};
+use flamelake_runtime::clock::{DualClockInstant, SharedClock};
 use parking_lot::Mutex;
 
 /// Tracks since when the store has shown this process as alive without a break. Holds `None` while the store may show it as down.
@@ -20,15 +20,15 @@ struct LivenessPeriod {
     /// The version number (epoch) of the member list when this process wrote the key that shows it as alive.
     first_epoch: u64,
     /// When the last successful renewal of the lease was sent.
-    renewed_at: Moment,
+    renewed_at: DualClockInstant,
 }
 
 impl LivenessTracker {
-    pub(crate) fn begin(&self, first_epoch: u64, renewed_at: Moment) {
+    pub(crate) fn begin(&self, first_epoch: u64, renewed_at: DualClockInstant) {
         *self.0.lock() = Some(LivenessPeriod { first_epoch, renewed_at });
     }
 
-    pub(crate) fn renew(&self, at: Moment) {
+    pub(crate) fn renew(&self, at: DualClockInstant) {
         if let Some(stay) = self.0.lock().as_mut() {
             stay.renewed_at = at;
         }

@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use crate::error::StoreError;
 use crate::shared::Shared;
-use crate::store::{Batch, Changes, MemberStore};
+use crate::store::{ChangeBatch, ChangeBatchStream, MemberStore};
 use crate::view::View;
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// Lists the store's keys and starts watching them. Before it returns, it hands the listed members to the rest of the process.
-    pub(crate) async fn begin(&self) -> Result<(View, Changes), StoreError> {
+    pub(crate) async fn begin(&self) -> Result<(View, ChangeBatchStream), StoreError> {
         let listing = self.store.list().await?;
         let revision = listing.revision;
         let view = View::from(listing);
@@ -37,7 +37,7 @@ impl Reader {
     }
 
     /// Retries [`begin`](Self::begin) for as long as the store is unavailable. Fails only on errors that waiting cannot fix.
-    pub(crate) async fn begin_with_retries(&self) -> Result<(View, Changes), StoreError> {
+    pub(crate) async fn begin_with_retries(&self) -> Result<(View, ChangeBatchStream), StoreError> {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         loop {
             match self.begin().await {
@@ -52,7 +52,7 @@ impl Reader {
     }
 
     /// Applies the store's changes to the local member list until `stop` is cancelled.
-    pub(crate) async fn run(self, begun: (View, Changes)) {
+    pub(crate) async fn run(self, begun: (View, ChangeBatchStream)) {
         let (mut view, mut changes) = begun;
         loop {
             let error = tokio::select! {
@@ -79,7 +79,7 @@ impl Reader {
     }
 
     /// Applies changes until the watch ends, and returns the reason.
-    async fn follow(&self, view: &mut View, changes: &mut Changes) -> StoreError {
+    async fn follow(&self, view: &mut View, changes: &mut ChangeBatchStream) -> StoreError {
         // An implausible member list, such as one in which most members have vanished, is not used at once. `held` is the time left until
         // it is used anyway.
         let mut held = self.shared.retry_held_view();
@@ -105,12 +105,12 @@ impl Reader {
         }
     }
 
-    fn apply(&self, view: &mut View, batch: Batch) -> Option<Duration> {
+    fn apply(&self, view: &mut View, batch: ChangeBatch) -> Option<Duration> {
         batch.changes.into_iter().for_each(|change| view.apply(change));
         self.shared.publish(view.clone())
     }
 
-    async fn reconnect(&self) -> (View, Changes) {
+    async fn reconnect(&self) -> (View, ChangeBatchStream) {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         let mut failures = 0_u32;
         loop {

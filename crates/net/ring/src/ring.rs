@@ -13,13 +13,13 @@ use tracing::{info, warn};
 use crate::config::RingConfig;
 use crate::error::RingError;
 use crate::etcd::open_member_store;
-use crate::member::{Member, MemberId, State, TOKENS_MAX};
-use crate::membership::{Instance, Membership, removal_transaction};
+use crate::member::{Member, MemberId, RING_TOKENS_PER_MEMBER_MAX, State};
+use crate::membership::{MemberIdentity, Membership, removal_transaction};
 use crate::metrics::Metrics;
 use crate::reader::Reader;
 use crate::shared::Shared;
-use crate::snapshot::Snapshot;
-use crate::store::{MemberStore, Transaction, Write};
+use crate::snapshot::RingSnapshot;
+use crate::store::{KeyWrite, MemberStore, Transaction};
 use crate::view::View;
 
 /// The dependencies of a [`Ring`].
@@ -73,7 +73,7 @@ impl Ring {
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).
     #[boxed]
-    pub async fn join(&self, instance: Instance, state: State) -> Result<Membership, RingError> {
+    pub async fn join(&self, instance: MemberIdentity, state: State) -> Result<Membership, RingError> {
         let shared = Arc::clone(&self.handle.shared);
         let store = Arc::clone(&self.handle.store);
         Membership::join(shared, store, instance, state).await
@@ -93,8 +93,8 @@ impl Drop for Ring {
 
 fn check(config: &RingConfig) -> Result<(), RingError> {
     let invalid = |message: String| Err(RingError::Config(message));
-    if config.tokens == 0 || config.tokens > TOKENS_MAX as u64 {
-        return invalid(format!("ring.tokens is {}: use 1 to {TOKENS_MAX}", config.tokens));
+    if config.tokens == 0 || config.tokens > RING_TOKENS_PER_MEMBER_MAX as u64 {
+        return invalid(format!("ring.tokens is {}: use 1 to {RING_TOKENS_PER_MEMBER_MAX}", config.tokens));
     }
     if config.lease_ttl < Duration::from_secs(2) {
         return invalid(format!(
@@ -114,7 +114,7 @@ pub struct RingHandle {
 
 impl RingHandle {
     /// Returns the current member list, at the cost of one atomic load. Take it once per request to get a consistent view.
-    pub fn snapshot(&self) -> Arc<Snapshot> {
+    pub fn snapshot(&self) -> Arc<RingSnapshot> {
         self.shared.snapshot()
     }
 
@@ -124,7 +124,7 @@ impl RingHandle {
     }
 
     /// Returns a channel that signals each change of the member list. The value in the channel is irrelevant.
-    pub fn changed(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
         self.shared.changed()
     }
 
@@ -133,7 +133,7 @@ impl RingHandle {
     /// - This process is not registered.
     /// - Its lease may have expired.
     /// - It keeps using an older list, because the newest one is implausible.
-    pub fn complete_snapshot(&self) -> Option<Arc<Snapshot>> {
+    pub fn snapshot_if_complete(&self) -> Option<Arc<RingSnapshot>> {
         self.shared.complete_snapshot()
     }
 
@@ -143,8 +143,8 @@ impl RingHandle {
     }
 
     /// Waits for a snapshot that satisfies the predicate, and returns it. The caller must apply a timeout.
-    pub async fn until(&self, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
-        let mut changed = self.changed();
+    pub async fn wait_for_snapshot(&self, predicate: impl Fn(&RingSnapshot) -> bool) -> Arc<RingSnapshot> {
+        let mut changed = self.subscribe_to_changes();
         loop {
             let snapshot = self.snapshot();
             if predicate(&snapshot) {
@@ -158,13 +158,13 @@ impl RingHandle {
     }
 
     /// Completes if a bug has ended one of the background tasks, which watch the member list and keep this process registered.
-    pub async fn failed(&self) -> SupervisorError {
+    pub async fn wait_for_task_failure(&self) -> SupervisorError {
         self.shared.tasks.failed().await
     }
 
     /// Returns the members that have been down for `ring.forget-after`, or that an operator has marked for recovery. Another ingester may
     /// now recover their write-ahead logs. The result includes members that have no log.
-    pub fn lost(&self) -> Vec<Arc<Member>> {
+    pub fn lost_members(&self) -> Vec<Arc<Member>> {
         self.shared.lost()
     }
 
@@ -178,7 +178,7 @@ impl RingHandle {
     /// # Errors
     /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
     #[boxed]
-    pub async fn forget(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
+    pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
         let member = Arc::clone(&member.value);
@@ -195,8 +195,8 @@ impl RingHandle {
             };
         }
         if member.log_url.is_some() {
-            let guards = vec![crate::store::Guard::Member(id.clone(), view.member_revision(id))];
-            let marked = self.store.commit(Transaction { guards, writes: vec![Write::Forget(id.clone())] }).await?;
+            let guards = vec![crate::store::RevisionPrecondition::Member(id.clone(), view.member_revision(id))];
+            let marked = self.store.commit(Transaction { guards, writes: vec![KeyWrite::Forget(id.clone())] }).await?;
             return audit_forget(marked, id, ForgetOutcome::Marked);
         }
         let removed = self.store.commit(removal_transaction(&view, id, self.epoch())).await?;
@@ -249,7 +249,7 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
     ))
 }
 
-/// The outcome of [`RingHandle::forget`].
+/// The outcome of [`RingHandle::forget_dead_member`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForgetOutcome {
     /// The member was removed.

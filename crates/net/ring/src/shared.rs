@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use flamelake_runtime::Tasks;
-use flamelake_runtime::clock::{Moment, SharedClock};
+use flamelake_runtime::BackgroundTasks;
+use flamelake_runtime::clock::{DualClockInstant, SharedClock};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
@@ -17,7 +17,7 @@ use crate::config::RingConfig;
 use crate::member::{Member, MemberId};
 use crate::metrics::Metrics;
 use crate::presence::LivenessTracker;
-use crate::snapshot::{MemberStatus, Snapshot};
+use crate::snapshot::{MemberStatus, RingSnapshot};
 use crate::view::{View, find_anomaly};
 
 #[derive(Debug)]
@@ -25,13 +25,13 @@ pub(crate) struct Shared {
     pub(crate) config: RingConfig,
     pub(crate) clock: SharedClock,
     pub(crate) metrics: Metrics,
-    snapshot: ArcSwap<Snapshot>,
+    snapshot: ArcSwap<RingSnapshot>,
     changed: watch::Sender<u64>,
     state: Mutex<ReaderState>,
     /// Notified when this process's keys in the store are missing, or were written by another run of a process with the same id.
     pub(crate) own_keys_changed: Notify,
     /// The background tasks that watch the member list and keep this process registered.
-    pub(crate) tasks: Tasks,
+    pub(crate) tasks: BackgroundTasks,
     pub(crate) presence: LivenessTracker,
 }
 
@@ -53,7 +53,7 @@ struct ReaderState {
 
 impl ReaderState {
     /// Remembers the members with a log that are missing because the store was wiped or restored from an old backup.
-    fn remember(&mut self, before: &Snapshot) {
+    fn remember(&mut self, before: &RingSnapshot) {
         let origin = self.view.origin.as_ref().map(|stored| stored.value);
         let is_another = self.origin.is_some() && origin != self.origin;
         if is_another || self.view.epoch() < before.epoch() {
@@ -75,25 +75,25 @@ impl Shared {
             config,
             clock,
             metrics,
-            snapshot: ArcSwap::from_pointee(Snapshot::default()),
+            snapshot: ArcSwap::from_pointee(RingSnapshot::default()),
             changed: watch::Sender::new(0),
             state: Mutex::default(),
             own_keys_changed: Notify::new(),
-            tasks: Tasks::default(),
+            tasks: BackgroundTasks::default(),
             presence: LivenessTracker::default(),
         }
     }
 
-    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+    pub(crate) fn snapshot(&self) -> Arc<RingSnapshot> {
         self.snapshot.load_full()
     }
 
-    pub(crate) fn now(&self) -> Moment {
-        Moment::now(&self.clock)
+    pub(crate) fn now(&self) -> DualClockInstant {
+        DualClockInstant::now(&self.clock)
     }
 
     /// Returns the member list if it certainly has every ingester that accepts pushes.
-    pub(crate) fn complete_snapshot(&self) -> Option<Arc<Snapshot>> {
+    pub(crate) fn complete_snapshot(&self) -> Option<Arc<RingSnapshot>> {
         let state = self.state.lock();
         let snapshot = self.snapshot();
         let is_healthy =
@@ -168,7 +168,7 @@ impl Shared {
         self.metrics.last_contact.set(self.clock.unix_nanos() as f64 / 1e9);
     }
 
-    fn accept(&self, state: &mut ReaderState, before: &Snapshot, now: Duration) {
+    fn accept(&self, state: &mut ReaderState, before: &RingSnapshot, now: Duration) {
         let next = state.view.snapshot(before.epoch(), state.remembered.values());
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
         let since = |seen: &MemberStatus| {

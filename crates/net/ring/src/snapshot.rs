@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-use crate::key::RingKey;
+use crate::key::RingHash;
 use crate::member::{Member, MemberId, Role, State};
 use crate::token_ring::TokenRing;
 
@@ -23,7 +23,7 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// Creates the status of a member. [`Snapshot::new`] later determines whether the member can read the storage format.
+    /// Creates the status of a member. [`RingSnapshot::new`] later determines whether the member can read the storage format.
     pub fn new(member: Arc<Member>, healthy: bool, forget: bool) -> Self {
         Self { member, healthy, forget, is_outdated: false }
     }
@@ -49,7 +49,7 @@ struct RoleRing {
 
 /// The members of the cluster at one moment, and what each one owns.
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot {
+pub struct RingSnapshot {
     epoch: u64,
     /// Sorted by id.
     members: Vec<MemberStatus>,
@@ -58,13 +58,13 @@ pub struct Snapshot {
     compactors: RoleRing,
 }
 
-impl Snapshot {
+impl RingSnapshot {
     /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
     pub fn new(epoch: u64, mut members: Vec<MemberStatus>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
         // Once any member has seen a catalog in a newer format, the members that cannot read it get no more work.
         let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
-        members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.readable_format() < stored);
+        members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.newest_readable_format_version() < stored);
         let [ingesters, gateways, compactors] =
             [Role::Ingester, Role::StoreGateway, Role::Compactor].map(|role| RoleRing::new(&members, role));
         Self { epoch, members, ingesters, gateways, compactors }
@@ -93,13 +93,13 @@ impl Snapshot {
     }
 
     /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
-    pub fn usable(&self, role: Role) -> usize {
+    pub fn count_usable_members(&self, role: Role) -> usize {
         self.with_role(role).filter(|seen| seen.is_usable()).count()
     }
 
     /// Up to `count` ingesters that accept writes, in order of preference: the owner of the position `key` on the hash ring, then its
     /// neighbours.
-    pub fn ingesters_for(&self, key: RingKey, count: usize) -> Vec<Arc<Member>> {
+    pub fn ingesters_for(&self, key: RingHash, count: usize) -> Vec<Arc<Member>> {
         self.ingesters.neighbours(&self.members, key, count, MemberStatus::takes_writes)
     }
 
@@ -114,37 +114,37 @@ impl Snapshot {
     ) -> Vec<Arc<Member>> {
         // If the tenant may use all ingesters, there is no subset to choose. Look up the service directly on the hash ring.
         if tenant_shards >= self.ingesters.members.len() {
-            return self.ingesters_for(RingKey::for_service(tenant, service), count);
+            return self.ingesters_for(RingHash::for_service(tenant, service), count);
         }
-        let mut members = self.ingesters_for(RingKey::for_first_ingester(tenant), tenant_shards.max(count));
+        let mut members = self.ingesters_for(RingHash::for_first_ingester(tenant), tenant_shards.max(count));
         let shards = tenant_shards.min(members.len());
         // Sort by a hash of service and ingester (rendezvous hashing). When the tenant gets more ingesters, a service either stays or moves
         // to one of the new ones.
-        members[..shards].sort_by_cached_key(|member| RingKey::for_service_and_member(service, member.id.as_str()));
+        members[..shards].sort_by_cached_key(|member| RingHash::for_service_and_member(service, member.id.as_str()));
         members.truncate(count);
         members
     }
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn gateways_for(&self, block: Ulid, count: usize) -> Vec<Arc<Member>> {
-        self.gateways.neighbours(&self.members, RingKey::for_block(block), count, MemberStatus::is_usable)
+        self.gateways.neighbours(&self.members, RingHash::for_block(block), count, MemberStatus::is_usable)
     }
 
     /// The compactor that is responsible for a tenant.
     pub fn compactor_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
-        self.compactors.first(&self.members, RingKey::for_tenant(tenant), MemberStatus::is_usable)
+        self.compactors.first(&self.members, RingHash::for_tenant(tenant), MemberStatus::is_usable)
     }
 
     /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
     /// them.
-    pub fn compactor_position(&self, id: &MemberId) -> Option<(usize, usize)> {
+    pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<(usize, usize)> {
         let mut usable = self.with_role(Role::Compactor).filter(|seen| seen.is_usable());
-        Some((usable.position(|seen| seen.member.id == *id)?, self.usable(Role::Compactor)))
+        Some((usable.position(|seen| seen.member.id == *id)?, self.count_usable_members(Role::Compactor)))
     }
 
     /// The highest format version of catalogs and blocks that all members read. Members that are down count too, because they may come
     /// back.
-    pub fn storage_format(&self) -> u32 {
+    pub fn common_storage_format_version(&self) -> u32 {
         self.members.iter().map(|seen| seen.member.storage_format.unwrap_or(1)).min().unwrap_or(1)
     }
 
@@ -153,7 +153,7 @@ impl Snapshot {
     pub fn querier_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
         let wanted = |seen: &&MemberStatus| {
             let id = &seen.member.id;
-            (RingKey::for_tenant_and_member(tenant, id.as_str()), id.clone())
+            (RingHash::for_tenant_and_member(tenant, id.as_str()), id.clone())
         };
         self.with_role(Role::Querier)
             .filter(|seen| seen.is_usable())
@@ -163,10 +163,10 @@ impl Snapshot {
 
     /// Returns each member with this role, even if it is down, and the fraction of the hash ring that it owns (0 to 1). Empty for roles
     /// that have no hash ring.
-    pub fn shares(&self, role: Role) -> Vec<(&Arc<Member>, f64)> {
+    pub fn ring_fraction_by_member(&self, role: Role) -> Vec<(&Arc<Member>, f64)> {
         let Some(circle) = self.circle(role) else { return Vec::new() };
         let members = circle.members.iter().map(|at| &self.members[*at].member);
-        members.zip(circle.ring.shares()).collect()
+        members.zip(circle.ring.ring_fraction_by_member()).collect()
     }
 
     fn circle(&self, role: Role) -> Option<&RoleRing> {
@@ -187,15 +187,15 @@ impl RoleRing {
         Self { members, ring }
     }
 
-    fn first(&self, all: &[MemberStatus], key: RingKey, usable: fn(&MemberStatus) -> bool) -> Option<Arc<Member>> {
-        let found = self.ring.first(key, |member| usable(&all[self.members[member]]))?;
+    fn first(&self, all: &[MemberStatus], key: RingHash, usable: fn(&MemberStatus) -> bool) -> Option<Arc<Member>> {
+        let found = self.ring.first_usable_member(key, |member| usable(&all[self.members[member]]))?;
         Some(Arc::clone(&all[self.members[found]].member))
     }
 
     fn neighbours(
         &self,
         all: &[MemberStatus],
-        key: RingKey,
+        key: RingHash,
         count: usize,
         usable: fn(&MemberStatus) -> bool,
     ) -> Vec<Arc<Member>> {
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_tenant_grows_to_more_ingesters_and_moves_few_services() {
-        let snapshot = Snapshot::new(1, seen(cluster(12, &["a", "b", "c"])));
+        let snapshot = RingSnapshot::new(1, seen(cluster(12, &["a", "b", "c"])));
         let tenant = TenantId::parse("t").unwrap();
         let owners = |shards: usize| -> Vec<MemberId> {
             let owner =
@@ -238,9 +238,15 @@ mod tests {
     fn one_old_member_holds_the_format_back_even_if_it_is_down() {
         let mut members = seen(cluster(3, &[]));
         members.iter_mut().for_each(|one| Arc::make_mut(&mut one.member).storage_format = Some(2));
-        assert_eq!(Snapshot::new(1, members.clone()).storage_format(), 2);
+        assert_eq!(RingSnapshot::new(1, members.clone()).common_storage_format_version(), 2);
         (Arc::make_mut(&mut members[1].member).storage_format, members[1].healthy) = (None, false);
-        assert_eq!((Snapshot::new(1, members).storage_format(), Snapshot::default().storage_format()), (1, 1));
+        assert_eq!(
+            (
+                RingSnapshot::new(1, members).common_storage_format_version(),
+                RingSnapshot::default().common_storage_format_version()
+            ),
+            (1, 1)
+        );
     }
 
     #[test]
@@ -250,9 +256,9 @@ mod tests {
         Arc::make_mut(&mut members[2].member).reads_format = Some(3);
         for (stored, at_work) in [(None, 3), (Some(2), 2), (Some(3), 1)] {
             Arc::make_mut(&mut members[2].member).announcement.stored_format = stored;
-            let snapshot = Snapshot::new(1, members.clone());
+            let snapshot = RingSnapshot::new(1, members.clone());
             assert_eq!(snapshot.gateways_for(Ulid::nil(), 9).len(), at_work);
-            assert_eq!(snapshot.ingesters_for(RingKey(7), 9).len(), at_work);
+            assert_eq!(snapshot.ingesters_for(RingHash(7), 9).len(), at_work);
         }
     }
 
@@ -263,8 +269,8 @@ mod tests {
     #[test]
     fn work_goes_to_those_who_take_it() {
         let mut members = seen(cluster(5, &[]));
-        let key = RingKey(7);
-        let all = Snapshot::new(1, members.clone()).ingesters_for(key, 9);
+        let key = RingHash(7);
+        let all = RingSnapshot::new(1, members.clone()).ingesters_for(key, 9);
         assert_eq!(all.len(), 5);
         let at =
             |id: &MemberId, members: &[MemberStatus]| members.iter().position(|seen| seen.member.id == *id).unwrap();
@@ -275,15 +281,15 @@ mod tests {
         members[dead].healthy = false;
         change(&mut members[reads], |member| member.read_only_since_ms = Some(1));
         change(&mut members[leaves], |member| member.state = State::Leaving);
-        let snapshot = Snapshot::new(2, members);
+        let snapshot = RingSnapshot::new(2, members);
         assert_eq!(names(&snapshot.ingesters_for(key, 9)), names(&all[3..]));
-        assert_eq!((snapshot.usable(Role::Ingester), snapshot.with_role(Role::Ingester).count()), (3, 5));
+        assert_eq!((snapshot.count_usable_members(Role::Ingester), snapshot.with_role(Role::Ingester).count()), (3, 5));
         assert_eq!(names(&snapshot.ingesters_for(key, 1)), [all[3].id.as_str()]);
         // Read-only mode affects only pushes, so the member is still a store-gateway.
         let gateways = snapshot.gateways_for(Ulid::from_parts(1, 1), 9);
         assert!(gateways.len() == 3 && names(&gateways).contains(&all[1].id.as_str()));
         assert!(!snapshot.get(&all[0].id).unwrap().healthy);
-        assert!(Snapshot::default().ingesters_for(key, 4).is_empty());
+        assert!(RingSnapshot::default().ingesters_for(key, 4).is_empty());
     }
 
     #[test]
@@ -293,10 +299,10 @@ mod tests {
             Arc::make_mut(&mut one.member).roles = vec![Role::Querier];
         }
         let tenants: Vec<TenantId> = (0..100).map(|number| TenantId::parse(&format!("t{number}")).unwrap()).collect();
-        let before = Snapshot::new(1, members.clone());
+        let before = RingSnapshot::new(1, members.clone());
         let gone = before.querier_for(&tenants[0]).unwrap().id.clone();
         members.iter_mut().find(|one| one.member.id == gone).unwrap().healthy = false;
-        let after = Snapshot::new(2, members);
+        let after = RingSnapshot::new(2, members);
         let mut moved = 0;
         for tenant in &tenants {
             let was = before.querier_for(tenant).unwrap();
@@ -305,14 +311,14 @@ mod tests {
             moved += usize::from(was.id != is.id);
         }
         assert!((10..35).contains(&moved), "{moved} of 100 were the fifth's");
-        assert_eq!(Snapshot::default().querier_for(&tenants[0]), None);
+        assert_eq!(RingSnapshot::default().querier_for(&tenants[0]), None);
     }
 
     #[test]
     fn a_service_that_grows_keeps_half_of_its_series_in_place() {
-        let snapshot = Snapshot::new(1, seen(cluster(16, &["a", "b"])));
+        let snapshot = RingSnapshot::new(1, seen(cluster(16, &["a", "b"])));
         // Choose as distributors do: the hash of the labels selects one of the neighbours.
-        let at = |labels: usize, shards| snapshot.ingesters_for(RingKey(99), shards)[labels % shards].id.clone();
+        let at = |labels: usize, shards| snapshot.ingesters_for(RingHash(99), shards)[labels % shards].id.clone();
         for shards in [1_usize, 2, 4, 8] {
             let stay = (0..1600).filter(|labels| at(*labels, shards) == at(*labels, shards * 2)).count();
             assert_eq!(stay, 800, "{shards}");

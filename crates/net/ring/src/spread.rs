@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 /// A routing rule: the profiles of a tenant or service with timestamps from `from_s` to `until_s` are spread over at least `shards`
 /// ingesters. A published rule is never changed or withdrawn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Spread {
-    /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring ([`RingKey`](crate::RingKey)).
+pub struct IngesterSpread {
+    /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring ([`RingHash`](crate::RingHash)).
     pub key: u32,
     /// The number of ingesters, which is a power of two.
     pub shards: u32,

@@ -12,7 +12,7 @@ use futures::stream::BoxStream;
 use ulid::Ulid;
 
 use crate::error::StoreError;
-use crate::member::{Alive, Member, MemberId};
+use crate::member::{LivenessRecord, Member, MemberId};
 
 /// A counter that the store raises with each transaction. A key's revision is the counter's value at its last change, and 0 if the key is
 /// absent.
@@ -32,11 +32,11 @@ pub struct VersionedValue<T> {
 
 /// A change of one key. `None` means that the key was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum KeyChange {
     /// A member's registration changed.
     Member(MemberId, Option<VersionedValue<Arc<Member>>>),
     /// A member's liveness record changed.
-    Alive(MemberId, Option<VersionedValue<Alive>>),
+    Alive(MemberId, Option<VersionedValue<LivenessRecord>>),
     /// An operator's request to recover this member's write-ahead log at once was stored (`true`) or removed (`false`).
     Forget(MemberId, bool),
     /// The epoch (the version number of the member list) changed.
@@ -48,25 +48,25 @@ pub enum Change {
 
 /// All keys at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Listing {
+pub struct KeyListing {
     /// The revision of the store.
     pub revision: Revision,
     /// Every existing key, expressed as a change to an empty store.
-    pub keys: Vec<Change>,
+    pub keys: Vec<KeyChange>,
 }
 
 /// What one transaction changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub struct ChangeBatch {
     /// The revision of the store after the transaction.
     pub revision: Revision,
     /// The changes, in order.
-    pub changes: Vec<Change>,
+    pub changes: Vec<KeyChange>,
 }
 
 /// A precondition of a transaction: a key must still have this revision. 0 means that the key must be absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Guard {
+pub enum RevisionPrecondition {
     /// The revision of a member's registration.
     Member(MemberId, Revision),
     /// The revision of a member's liveness record.
@@ -77,13 +77,13 @@ pub enum Guard {
 
 /// One write of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Write {
+pub enum KeyWrite {
     /// Writes a member's registration.
     Member(Member),
     /// Deletes a member's registration.
     DropMember(MemberId),
     /// Writes a liveness record that disappears with the lease.
-    Alive(MemberId, Alive, LeaseId),
+    Alive(MemberId, LivenessRecord, LeaseId),
     /// Deletes a liveness record.
     DropAlive(MemberId),
     /// Requests that another ingester recover this member's write-ahead log at once.
@@ -100,21 +100,21 @@ pub enum Write {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
     /// The preconditions, which must all hold.
-    pub guards: Vec<Guard>,
+    pub guards: Vec<RevisionPrecondition>,
     /// The writes. A key must not appear twice.
-    pub writes: Vec<Write>,
+    pub writes: Vec<KeyWrite>,
 }
 
 /// The changes after a revision. The stream ends after an error, and the caller must list the keys again.
-pub type Changes = BoxStream<'static, Result<Batch, StoreError>>;
+pub type ChangeBatchStream = BoxStream<'static, Result<ChangeBatch, StoreError>>;
 
 /// A store for the ring's keys. Every call returns or fails within seconds, and is safe to cancel.
 #[async_trait]
 pub trait MemberStore: Send + Sync + fmt::Debug {
     /// Lists all keys at the newest revision.
-    async fn list(&self) -> Result<Listing, StoreError>;
+    async fn list(&self) -> Result<KeyListing, StoreError>;
     /// Streams the changes after a revision.
-    async fn watch(&self, after: Revision) -> Result<Changes, StoreError>;
+    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError>;
     /// Creates a lease that expires unless it is renewed within `ttl`, rounded up to whole seconds.
     async fn grant(&self, ttl: Duration) -> Result<LeaseId, StoreError>;
     /// The actual TTL of a lease for which the given TTL was requested. A store may enforce a minimum.

@@ -1,7 +1,7 @@
 //! The consistent-hash ring of the members with one role. It finds the member that owns a position, and that member's neighbours. It is
 //! immutable, and is rebuilt whenever the member list changes.
 
-use crate::key::RingKey;
+use crate::key::RingHash;
 use crate::tokens::{RING_SIZE, range_len};
 
 /// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
@@ -35,15 +35,15 @@ impl TokenRing {
     }
 
     /// Returns the index of the first member, clockwise from the position `key`, for which `usable` returns true.
-    pub fn first(&self, key: RingKey, usable: impl Fn(usize) -> bool) -> Option<usize> {
+    pub fn first_usable_member(&self, key: RingHash, usable: impl Fn(usize) -> bool) -> Option<usize> {
         self.clockwise(key).find(|member| usable(*member))
     }
 
-    /// Up to `count` distinct usable members: the one that [`first`](Self::first) returns, then its neighbours clockwise.
+    /// Up to `count` distinct usable members: the one that [`first_usable_member`](Self::first_usable_member) returns, then its neighbours clockwise.
     ///
     /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
     /// smaller `count` is a prefix of the result for a larger one.
-    pub fn neighbours(&self, key: RingKey, count: usize, usable: impl Fn(usize) -> bool) -> Vec<usize> {
+    pub fn neighbours(&self, key: RingHash, count: usize, usable: impl Fn(usize) -> bool) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
         // With several zones, the next member of a zone can be anywhere on the ring, so all members are collected first.
         let enough = if one_zone { count } else { usize::MAX };
@@ -82,15 +82,15 @@ impl TokenRing {
     }
 
     /// The owners of all tokens, starting at the key and going once around the ring. A member appears once per token.
-    fn clockwise(&self, key: RingKey) -> impl Iterator<Item = usize> {
+    fn clockwise(&self, key: RingHash) -> impl Iterator<Item = usize> {
         let start = self.tokens.partition_point(|(token, _)| *token < key.0);
         self.tokens[start..].iter().chain(&self.tokens[..start]).map(|(_, member)| *member as usize)
     }
 
     /// The fraction of the ring that each member owns, from 0 to 1.
-    pub fn shares(&self) -> Vec<f64> {
+    pub fn ring_fraction_by_member(&self) -> Vec<f64> {
         let mut shares = vec![0_u64; self.zones.len()];
-        for (before, token, member) in self.ranges() {
+        for (before, token, member) in self.owned_ranges() {
             shares[member] += range_len(before, token);
         }
         shares.into_iter().map(|share| share as f64 / RING_SIZE as f64).collect()
@@ -98,7 +98,7 @@ impl TokenRing {
 
     /// Returns the ranges into which the members' positions divide the ring, each as its exclusive start, its inclusive end and the index
     /// of its member.
-    pub fn ranges(&self) -> impl Iterator<Item = (u32, u32, usize)> {
+    pub fn owned_ranges(&self) -> impl Iterator<Item = (u32, u32, usize)> {
         let last = self.tokens.last().map_or(0, |(token, _)| *token);
         let before = std::iter::once(last).chain(self.tokens.iter().map(|(token, _)| *token));
         before.zip(&self.tokens).map(|(before, (token, member))| (before, *token, *member as usize))

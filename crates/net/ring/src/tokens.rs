@@ -7,7 +7,7 @@
 
 use std::collections::BinaryHeap;
 
-use crate::member::{Member, TOKENS_MAX};
+use crate::member::{Member, RING_TOKENS_PER_MEMBER_MAX};
 
 /// The number of keys on the ring.
 pub(crate) const RING_SIZE: u64 = 1 << 32;
@@ -16,8 +16,8 @@ pub(crate) const RING_SIZE: u64 = 1 << 32;
 /// extended to `count`. `others` are the remaining members, in any order.
 ///
 /// Returns fewer than `count` tokens only if the ring is full.
-pub fn choose_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Member]) -> Vec<u32> {
-    let count = count.clamp(1, TOKENS_MAX);
+pub fn choose_ring_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Member]) -> Vec<u32> {
+    let count = count.clamp(1, RING_TOKENS_PER_MEMBER_MAX);
     let mut kept = trim(kept, count);
     let seed = xxhash_rust::xxh3::xxh3_64(joining.as_bytes());
     let mut all: Vec<(u32, usize)> = Vec::new();

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use ulid::Ulid;
 
-use crate::member::{Alive, Member, MemberId};
-use crate::snapshot::{MemberStatus, Snapshot};
-use crate::store::{Change, Listing, Revision, VersionedValue};
+use crate::member::{LivenessRecord, Member, MemberId};
+use crate::snapshot::{MemberStatus, RingSnapshot};
+use crate::store::{KeyChange, KeyListing, Revision, VersionedValue};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
     pub(crate) members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
-    pub(crate) alive: BTreeMap<MemberId, VersionedValue<Alive>>,
+    pub(crate) alive: BTreeMap<MemberId, VersionedValue<LivenessRecord>>,
     pub(crate) forget: BTreeSet<MemberId>,
     pub(crate) epoch: Option<VersionedValue<u64>>,
     pub(crate) origin: Option<VersionedValue<Ulid>>,
 }
 
-impl From<Listing> for View {
-    fn from(listing: Listing) -> Self {
+impl From<KeyListing> for View {
+    fn from(listing: KeyListing) -> Self {
         let mut view = Self::default();
         listing.keys.into_iter().for_each(|change| view.apply(change));
         view
@@ -28,16 +28,16 @@ impl From<Listing> for View {
 }
 
 impl View {
-    pub(crate) fn apply(&mut self, change: Change) {
+    pub(crate) fn apply(&mut self, change: KeyChange) {
         match change {
-            Change::Member(id, Some(stored)) => drop(self.members.insert(id, stored)),
-            Change::Member(id, None) => drop(self.members.remove(&id)),
-            Change::Alive(id, Some(stored)) => drop(self.alive.insert(id, stored)),
-            Change::Alive(id, None) => drop(self.alive.remove(&id)),
-            Change::Forget(id, true) => drop(self.forget.insert(id)),
-            Change::Forget(id, false) => drop(self.forget.remove(&id)),
-            Change::Epoch(stored) => self.epoch = stored,
-            Change::Origin(stored) => self.origin = stored,
+            KeyChange::Member(id, Some(stored)) => drop(self.members.insert(id, stored)),
+            KeyChange::Member(id, None) => drop(self.members.remove(&id)),
+            KeyChange::Alive(id, Some(stored)) => drop(self.alive.insert(id, stored)),
+            KeyChange::Alive(id, None) => drop(self.alive.remove(&id)),
+            KeyChange::Forget(id, true) => drop(self.forget.insert(id)),
+            KeyChange::Forget(id, false) => drop(self.forget.remove(&id)),
+            KeyChange::Epoch(stored) => self.epoch = stored,
+            KeyChange::Origin(stored) => self.origin = stored,
         }
     }
 
@@ -64,7 +64,11 @@ impl View {
 
     /// Builds the member list that lookups use. Its epoch (version number) is at least `epoch_floor`, so that callers never see the epoch
     /// decrease. `remembered` are members that the store has lost; they are included as down.
-    pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
+    pub(crate) fn snapshot<'a>(
+        &self,
+        epoch_floor: u64,
+        remembered: impl Iterator<Item = &'a Arc<Member>>,
+    ) -> RingSnapshot {
         let seen = |stored: &VersionedValue<Arc<Member>>| {
             MemberStatus::new(
                 Arc::clone(&stored.value),
@@ -74,13 +78,13 @@ impl View {
         };
         let unknown = remembered.filter(|member| !self.members.contains_key(&member.id));
         let unknown = unknown.map(|member| MemberStatus::new(Arc::clone(member), false, false));
-        Snapshot::new(self.epoch().max(epoch_floor), self.members.values().map(seen).chain(unknown).collect())
+        RingSnapshot::new(self.epoch().max(epoch_floor), self.members.values().map(seen).chain(unknown).collect())
     }
 }
 
 /// Returns the reason why `view` is implausible after `before`: most members vanished at once, or the epoch (the version number of the
 /// member list) decreased. Both are signs of a store that was wiped or restored.
-pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
+pub(crate) fn find_anomaly(before: &RingSnapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();
     if there * 2 < members.len() {
@@ -106,13 +110,13 @@ mod tests {
     fn view(members: &[Member], dead: usize, epoch: u64) -> View {
         let mut view = View { epoch: Some(VersionedValue { value: epoch, revision: 1 }), ..View::default() };
         for (index, member) in members.iter().enumerate() {
-            let alive = Alive { incarnation: member.incarnation, started_at_ms: 0 };
-            view.apply(Change::Member(
+            let alive = LivenessRecord { incarnation: member.incarnation, started_at_ms: 0 };
+            view.apply(KeyChange::Member(
                 member.id.clone(),
                 Some(VersionedValue { value: Arc::new(member.clone()), revision: 2 }),
             ));
             if index >= dead {
-                view.apply(Change::Alive(member.id.clone(), Some(VersionedValue { value: alive, revision: 3 })));
+                view.apply(KeyChange::Alive(member.id.clone(), Some(VersionedValue { value: alive, revision: 3 })));
             }
         }
         view
@@ -129,7 +133,7 @@ mod tests {
         assert_eq!(doubt(2, 0, 9).unwrap(), "3 of 5 members disappeared at once");
         assert_eq!(doubt(5, 3, 7).unwrap(), "3 of 5 live members lost their lease at once");
         assert_eq!(doubt(5, 0, 6).unwrap(), "the epoch fell from 7 to 6");
-        assert_eq!(find_anomaly(&Snapshot::default(), &View::default()), None);
+        assert_eq!(find_anomaly(&RingSnapshot::default(), &View::default()), None);
     }
 
     #[test]
@@ -137,8 +141,8 @@ mod tests {
         let members = cluster(1, &[]);
         let mut view = view(&members, 0, 1);
         assert!(view.snapshot(0, [].iter()).members()[0].healthy);
-        let other = Alive { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
-        view.apply(Change::Alive(members[0].id.clone(), Some(VersionedValue { value: other, revision: 4 })));
+        let other = LivenessRecord { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
+        view.apply(KeyChange::Alive(members[0].id.clone(), Some(VersionedValue { value: other, revision: 4 })));
         assert!(!view.snapshot(0, [].iter()).members()[0].healthy);
         assert_eq!(view.snapshot(12, [].iter()).epoch(), 12);
     }

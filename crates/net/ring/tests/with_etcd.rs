@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use flamelake_config::Secret;
 use flamelake_ring::{
-    EtcdConfig, EtcdStore, Instance, MemberId, MemberStore as _, Membership, Ring, RingConfig, RingDeps, RingError,
-    Role, Snapshot, State, StoreError, Transaction, Write,
+    EtcdConfig, EtcdStore, KeyWrite, MemberId, MemberIdentity, MemberStore as _, Membership, Ring, RingConfig,
+    RingDeps, RingError, RingSnapshot, Role, State, StoreError, Transaction,
 };
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::Etcd;
+use flamelake_testkit::EtcdProcess;
 use futures::StreamExt as _;
 use prometheus::Registry;
 use ulid::Ulid;
@@ -23,7 +23,7 @@ fn config(endpoints: &[String]) -> RingConfig {
     RingConfig { etcd, lease_ttl: LEASE, tokens: 64, ..RingConfig::default() }
 }
 
-fn config_for(etcd: &Etcd) -> RingConfig {
+fn config_for(etcd: &EtcdProcess) -> RingConfig {
     config(&[etcd.endpoint()])
 }
 
@@ -36,7 +36,7 @@ async fn try_open(config: RingConfig) -> Result<Ring, RingError> {
 }
 
 async fn join(ring: &Ring, id: &str) -> Membership {
-    let instance = Instance {
+    let instance = MemberIdentity {
         id: MemberId::parse(id).unwrap(),
         incarnation: Ulid::new(),
         roles: vec![Role::Ingester],
@@ -55,22 +55,22 @@ async fn within<T>(what: &str, work: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), work).await.unwrap_or_else(|_| panic!("{what}: not within 60 s"))
 }
 
-async fn until(ring: &Ring, what: &str, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
+async fn until(ring: &Ring, what: &str, predicate: impl Fn(&RingSnapshot) -> bool) -> Arc<RingSnapshot> {
     let handle = ring.handle();
-    within(what, handle.until(predicate)).await
+    within(what, handle.wait_for_snapshot(predicate)).await
 }
 
-fn healthy(snapshot: &Snapshot) -> usize {
+fn healthy(snapshot: &RingSnapshot) -> usize {
     snapshot.members().iter().filter(|seen| seen.healthy).count()
 }
 
-fn tokens(snapshot: &Snapshot) -> Vec<&[u32]> {
+fn tokens(snapshot: &RingSnapshot) -> Vec<&[u32]> {
     snapshot.members().iter().map(|seen| seen.member.tokens.as_slice()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_processes_see_each_other_and_the_end_of_each() {
-    let Some(etcd) = Etcd::start("with_etcd") else { return };
+    let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
     // Nothing listens on the second endpoint.
     let one = open(config(&[etcd.endpoint(), "127.0.0.1:1".to_owned()])).await;
     let two = open(config_for(&etcd)).await;
@@ -98,7 +98,7 @@ async fn two_processes_see_each_other_and_the_end_of_each() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_that_sleeps_longer_than_the_leases_costs_nothing() {
-    let Some(etcd) = Etcd::start("with_etcd") else { return };
+    let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
     let one = open(config_for(&etcd)).await;
     let two = open(config_for(&etcd)).await;
     let a = join(&one, "a").await;
@@ -121,8 +121,8 @@ async fn an_etcd_that_sleeps_longer_than_the_leases_costs_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_that_sleeps_is_passed_by() {
-    let Some(etcds) = Etcd::start_several("with_etcd", 3) else { return };
-    let mut config = config(&etcds.iter().map(Etcd::endpoint).collect::<Vec<_>>());
+    let Some(etcds) = EtcdProcess::start_cluster("with_etcd", 3) else { return };
+    let mut config = config(&etcds.iter().map(EtcdProcess::endpoint).collect::<Vec<_>>());
     config.etcd.timeout = Duration::from_secs(15);
     let one = open(config.clone()).await;
     let two = open(config).await;
@@ -141,7 +141,7 @@ async fn one_of_three_that_sleeps_is_passed_by() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_etcd_is_found_again() {
-    let Some(mut etcd) = Etcd::start("with_etcd") else { return };
+    let Some(mut etcd) = EtcdProcess::start("with_etcd") else { return };
     let one = open(config_for(&etcd)).await;
     let two = open(config_for(&etcd)).await;
     let _a = join(&one, "a").await;
@@ -149,7 +149,7 @@ async fn a_killed_etcd_is_found_again() {
     let before = until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
     etcd.kill();
     assert_eq!(one.handle().snapshot().members(), before.members());
-    etcd.launch();
+    etcd.restart();
     let _c = join(&two, "c").await;
     let after = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     assert_eq!(after.epoch(), before.epoch() + 1);
@@ -158,15 +158,15 @@ async fn a_killed_etcd_is_found_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_etcd_is_filled_again() {
-    let Some(mut etcd) = Etcd::start("with_etcd") else { return };
+    let Some(mut etcd) = EtcdProcess::start("with_etcd") else { return };
     let one = open(config_for(&etcd)).await;
     let two = open(config_for(&etcd)).await;
     let _a = join(&one, "a").await;
     let _b = join(&two, "b").await;
     let _c = join(&two, "c").await;
     let before = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
-    etcd.wipe();
-    etcd.launch();
+    etcd.kill_and_delete_data();
+    etcd.restart();
     let after = until(&one, "a higher epoch", |snapshot| snapshot.epoch() > before.epoch()).await;
     // Readers never see a list that lacks most of the members.
     assert!(after.members().len() >= 2, "{after:?}");
@@ -178,11 +178,11 @@ async fn a_wiped_etcd_is_filled_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_below_the_compaction_says_so() {
-    let Some(etcd) = Etcd::start("with_etcd") else { return };
+    let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
     let store = EtcdStore::new(&config_for(&etcd), SystemClock::shared()).unwrap();
     let start = store.list().await.unwrap().revision;
     for epoch in 1..4 {
-        let writes = vec![Write::Epoch(epoch)];
+        let writes = vec![KeyWrite::Epoch(epoch)];
         assert!(store.commit(Transaction { guards: Vec::new(), writes }).await.unwrap());
     }
     let now = store.list().await.unwrap().revision;
@@ -205,7 +205,7 @@ async fn a_watch_below_the_compaction_says_so() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_log_in_and_again_after_a_restart() {
-    let Some(mut etcd) = Etcd::start("with_etcd") else { return };
+    let Some(mut etcd) = EtcdProcess::start("with_etcd") else { return };
     let mut client = etcd_client::Client::connect([etcd.endpoint()], None).await.unwrap();
     client.user_add("root", "top secret", None).await.unwrap();
     client.user_grant_role("root", "root").await.unwrap();
@@ -236,7 +236,7 @@ async fn users_log_in_and_again_after_a_restart() {
     until(&ring, "a lives", |snapshot| healthy(snapshot) == 1).await;
     // Etcd keeps its authentication tokens only in memory, so a restart invalidates them.
     etcd.kill();
-    etcd.launch();
+    etcd.restart();
     let other = open(good).await;
     let _b = join(&other, "b").await;
     until(&ring, "both live", |snapshot| healthy(snapshot) == 2).await;
@@ -244,7 +244,7 @@ async fn users_log_in_and_again_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_may_be_switched_on_and_off_and_changed() {
-    let Some(etcd) = Etcd::start("with_etcd") else { return };
+    let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
     let mut admin = etcd_client::Client::connect([etcd.endpoint()], None).await.unwrap();
     admin.user_add("root", "top secret", None).await.unwrap();
     admin.user_grant_role("root", "root").await.unwrap();
@@ -269,7 +269,7 @@ async fn users_may_be_switched_on_and_off_and_changed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_still_learns_is_passed_by() {
-    let Some(etcd) = Etcd::start("with_etcd") else { return };
+    let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
     let learner = etcd.add_learner();
     // The first endpoint is random, so repeat to cover both.
     for _ in 0..8 {

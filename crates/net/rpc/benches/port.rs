@@ -7,7 +7,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
 use flamelake_model::StatusError;
-use flamelake_rpc::{App, Idempotent, RpcRouter, ServerConfig, ServerMetrics, Tenancy};
+use flamelake_rpc::{Idempotent, PortRoutes, RpcRouter, ServerConfig, ServerMetrics, Tenancy};
 use flamelake_runtime::clock::SystemClock;
 use http::Request;
 use http_body_util::BodyExt as _;
@@ -31,11 +31,14 @@ struct Pushed {}
 
 fn app() -> Router {
     let rpc = RpcRouter::new().unary(PUSH, Idempotent::No, |context, request: Push| async move {
-        black_box((context.tenants.single()?, request));
+        black_box((context.tenants.single_for_write()?, request));
         Ok::<_, StatusError>(Pushed {})
     });
     let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared());
-    App::new().rpc(rpc).build(&ServerConfig::default(), Tenancy::Multi, &metrics).expect("no descriptor sets")
+    PortRoutes::new()
+        .with_rpc_methods(rpc)
+        .build(&ServerConfig::default(), Tenancy::Multi, &metrics)
+        .expect("no descriptor sets")
 }
 
 fn request(content_type: &str, body: Bytes) -> Request<Body> {

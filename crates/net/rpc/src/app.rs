@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use flamelake_auth::Guard;
+use flamelake_auth::AccessGuard;
 use flamelake_model::StatusError;
 use http::StatusCode;
 use tonic::server::NamedService;
@@ -21,32 +21,32 @@ use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
 use crate::service::serve;
-use crate::{AllowedHosts, Health, RpcRouter, ServerConfig, Tenancy, reflection};
+use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, Tenancy, reflection};
 
 /// A builder for the routes of a port.
 #[derive(Debug, Default)]
-pub struct App {
+pub struct PortRoutes {
     rpc: RpcRouter,
     plain: Router,
     descriptor_sets: Vec<&'static [u8]>,
-    guard: Option<Guard>,
+    guard: Option<AccessGuard>,
     hosts: AllowedHosts,
 }
 
-impl App {
+impl PortRoutes {
     /// Creates a builder without routes. Its router answers every request with 404.
     pub fn new() -> Self {
         Self::default()
     }
 
     /// Adds RPC methods.
-    pub fn rpc(mut self, router: RpcRouter) -> Self {
+    pub fn with_rpc_methods(mut self, router: RpcRouter) -> Self {
         self.rpc = self.rpc.merge(router);
         self
     }
 
     /// Adds plain HTTP routes or tonic services (`Router::route_service`). Overlapping routes panic.
-    pub fn plain(mut self, routes: Router) -> Self {
+    pub fn with_http_routes(mut self, routes: Router) -> Self {
         self.plain = self.plain.merge(routes);
         self
     }
@@ -54,42 +54,42 @@ impl App {
     /// Adds the methods, routes and reflection descriptors of `other`. The authentication settings (`guard`) and the allowed hosts of
     /// `other` are ignored.
     pub fn merge(self, other: Self) -> Self {
-        let mut merged = self.rpc(other.rpc).plain(other.plain);
+        let mut merged = self.with_rpc_methods(other.rpc).with_http_routes(other.plain);
         merged.descriptor_sets.extend(other.descriptor_sets);
         merged
     }
 
     /// Adds a tonic service. It speaks only gRPC, so it is meant for the port that other Flamelake processes call.
-    pub fn grpc<S>(self, service: S) -> Self
+    pub fn with_grpc_service<S>(self, service: S) -> Self
     where
         S: tower::Service<Request, Error = Infallible> + NamedService + Clone + Send + Sync + 'static,
         S::Response: IntoResponse,
         S::Future: Send + 'static,
     {
         let path = format!("/{}/{{*method}}", S::NAME);
-        self.plain(Router::new().route_service(&path, service))
+        self.with_http_routes(Router::new().route_service(&path, service))
     }
 
     /// Adds `grpc.health.v1`.
-    pub fn health(self, health: &Health) -> Self {
+    pub fn with_health_service(self, health: &ServiceHealth) -> Self {
         let watch = Router::new().route_service(WATCH, health.grpc_service());
-        self.rpc(health.rpc()).plain(watch)
+        self.with_rpc_methods(health.rpc()).with_http_routes(watch)
     }
 
     /// Adds gRPC reflection for an encoded file descriptor set. Call it once for each set.
-    pub fn reflection(mut self, descriptor_set: &'static [u8]) -> Self {
+    pub fn with_grpc_reflection(mut self, descriptor_set: &'static [u8]) -> Self {
         self.descriptor_sets.push(descriptor_set);
         self
     }
 
     /// Makes `guard` check the credentials and permissions of every request. With `None`, every request is admitted.
-    pub fn guard(mut self, guard: Option<Guard>) -> Self {
+    pub fn with_auth_guard(mut self, guard: Option<AccessGuard>) -> Self {
         self.guard = guard;
         self
     }
 
     /// Serves only requests whose host name is in `hosts`. An empty list allows every name.
-    pub fn allowed_hosts(mut self, hosts: AllowedHosts) -> Self {
+    pub fn with_allowed_hosts(mut self, hosts: AllowedHosts) -> Self {
         self.hosts = hosts;
         self
     }

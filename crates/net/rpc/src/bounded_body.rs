@@ -13,19 +13,19 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
 
 use crate::large_bodies::{LargeBodies, LargeBodyPermit};
-use crate::{RequestMemory, RequestPool};
+use crate::{RequestMemory, RequestMemoryPool};
 
 /// The memory and time limits for all request bodies of a port.
 #[derive(Debug)]
 pub(crate) struct BodyBudget {
-    pool: RequestPool,
+    pool: RequestMemoryPool,
     large: Arc<LargeBodies>,
     idle_max: Duration,
     total_max: Duration,
 }
 
 impl BodyBudget {
-    pub(crate) fn new(pool: RequestPool, idle_max: Duration, total_max: Duration) -> Arc<Self> {
+    pub(crate) fn new(pool: RequestMemoryPool, idle_max: Duration, total_max: Duration) -> Arc<Self> {
         let large = LargeBodies::new(pool.max());
         Arc::new(Self { pool, large, idle_max, total_max })
     }
@@ -34,7 +34,7 @@ impl BodyBudget {
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
-        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.share(), permit, fault })
+        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_request_memory(), permit, fault })
     }
 }
 
@@ -193,7 +193,7 @@ where
                     self.idle = None;
                     let bytes = frame.data_ref().map_or(0, bytes::Buf::remaining);
                     let Some(discarding) = &mut self.refused else {
-                        match self.share.memory.take(bytes) {
+                        match self.share.memory.reserve_bytes(bytes) {
                             Ok(()) => return Poll::Ready(Some(Ok(frame))),
                             Err(error) => self.refuse(error.message),
                         }
@@ -294,7 +294,7 @@ mod tests {
         let refused = Arc::clone(&second.share);
         assert_eq!(first.collect().await.unwrap().to_bytes(), "xxxx");
         assert!(second.collect().await.is_err());
-        assert!(refused.memory().refusal().is_some() && held.memory().refusal().is_none());
+        assert!(refused.memory().refusal_error().is_some() && held.memory().refusal_error().is_none());
         drop((held, refused));
         assert_eq!(body(&budget, 5, 0).collect().await.unwrap().to_bytes(), "xxxxx");
         assert_eq!(budget.pool.used(), 0);

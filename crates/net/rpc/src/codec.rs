@@ -21,7 +21,7 @@ impl Codec {
     pub(crate) fn decode<M: prost::Message + Default + DeserializeOwned>(self, body: Bytes) -> Result<M, StatusError> {
         let memory = RequestMemory::current();
         match self {
-            Self::Proto => metered::decode(body, &memory).map_err(|error| match error.code {
+            Self::Proto => metered::decode_within_memory_limit(body, &memory).map_err(|error| match error.code {
                 ErrorCode::InvalidArgument => {
                     StatusError::invalid_argument(format!("unmarshal message: {}", error.message))
                 }
@@ -81,9 +81,9 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Resu
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(StatusError::invalid_argument("payload is not a JSON object"));
     }
-    metered::charge_json(body, memory, metered::STEP_BYTES)?;
+    metered::reserve_memory_for_json(body, memory, metered::STEP_BYTES)?;
     serde_json::from_slice(body).or_else(|error| {
-        metered::charge_json(body, memory, TREE_VALUE_BYTES)?;
+        metered::reserve_memory_for_json(body, memory, TREE_VALUE_BYTES)?;
         decode_lenient(body).ok_or_else(|| StatusError::invalid_argument(format!("unmarshal message: {error}")))
     })
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{PathPrefix, RequestPool};
+use crate::{PathPrefix, RequestMemoryPool};
 
 /// The limits and timeouts of a port.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct ServerConfig {
     /// `unavailable`.
     pub bodies_bytes_max: usize,
     /// A memory pool that this port shares with other ports.
-    pub request_pool: Option<RequestPool>,
+    pub request_pool: Option<RequestMemoryPool>,
     /// How often an idle HTTP/2 peer is pinged. The connection is closed if the peer does not respond within the same time.
     pub keep_alive_interval: Duration,
     /// How long requests in flight may continue after shutdown has begun.

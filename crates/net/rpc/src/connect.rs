@@ -361,10 +361,10 @@ fn streaming_unsupported() -> ConnectError {
 /// Decompresses a message, and then counts its size against the request's memory limit. Counting afterwards is safe, because each thread
 /// decompresses at most one message at a time.
 fn unpack(encoding: ContentEncoding, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
-    let plain = encoding.unpack(data, bytes_max).map_err(|error| match error {
+    let plain = encoding.decompress(data, bytes_max).map_err(|error| match error {
         EncodingError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),
         _ => ConnectError::invalid_argument(error.to_string()),
     })?;
-    RequestMemory::current().take(plain.len()).map_err(|error| connect_error(&error))?;
+    RequestMemory::current().reserve_bytes(plain.len()).map_err(|error| connect_error(&error))?;
     Ok(plain)
 }

@@ -71,10 +71,10 @@ impl From<EncodingError> for HttpError {
 ///
 /// # Errors
 /// Fails if the encoding is unsupported, the body is invalid, or the output exceeds `bytes_max`. See [`EncodingError`].
-pub fn unpack(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, EncodingError> {
+pub fn decompress_body(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, EncodingError> {
     match ContentEncoding::from_headers(headers)? {
         // A client may declare an encoding even for an empty body.
-        Some(encoding) if !body.is_empty() => encoding.unpack(&body, bytes_max),
+        Some(encoding) if !body.is_empty() => encoding.decompress(&body, bytes_max),
         _ if body.len() > bytes_max => Err(EncodingError::TooLarge(bytes_max)),
         _ => Ok(body),
     }
@@ -118,7 +118,7 @@ impl ContentEncoding {
     ///
     /// # Errors
     /// Fails with [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
-    pub fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
+    pub fn decompress(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
         let damaged = EncodingError::Damaged(self.name());
         match self {
             Self::Gzip => read(flate2::bufread::MultiGzDecoder::new(packed), packed.len(), bytes_max),
@@ -213,7 +213,7 @@ mod tests {
     fn sent(encoding: &str, body: Vec<u8>, bytes_max: usize) -> Result<Bytes, EncodingError> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_str(encoding).unwrap());
-        unpack(&headers, body.into(), bytes_max)
+        decompress_body(&headers, body.into(), bytes_max)
     }
 
     #[test]
@@ -232,7 +232,7 @@ mod tests {
         }
         let twice = [packed("gzip", TEXT), packed("gzip", TEXT)].concat();
         assert_eq!(sent("gzip", twice, 100).unwrap().len(), 2 * TEXT.len());
-        assert_eq!(unpack(&HeaderMap::new(), Bytes::from_static(TEXT), 100).as_deref(), Ok(TEXT));
+        assert_eq!(decompress_body(&HeaderMap::new(), Bytes::from_static(TEXT), 100).as_deref(), Ok(TEXT));
         assert_eq!(sent("zstd", Vec::new(), 100).as_deref(), Ok(&[][..]));
     }
 

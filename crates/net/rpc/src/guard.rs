@@ -1,4 +1,4 @@
-//! The layer that applies a [`Guard`] to every request of a port (`docs/security.md`).
+//! The layer that applies a [`AccessGuard`] to every request of a port (`docs/security.md`).
 //!
 //! It is in front of all routes, so that no protocol or handler can skip it. An admitted request carries a tenant header that its token allows.
 //! Its `Authorization` header and session cookie are removed, so that later code cannot log them.
@@ -15,7 +15,8 @@ use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    Access, Admission, AdmittedLives, Guard, PortChecks, TENANT_HEADER, Tenancy, translate_datadog_credentials,
+    AccessGuard, AdmittedRequest, RequestPortInfo, RequiredAccess, TENANT_HEADER, Tenancy, TenantRemovalCheck,
+    translate_datadog_credentials,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -28,7 +29,7 @@ use crate::{Caller, HttpError, connect};
 /// from the request's extensions.
 struct RoutedRequest<'a>(&'a Request<Body>);
 
-impl PortChecks for RoutedRequest<'_> {
+impl RequestPortInfo for RoutedRequest<'_> {
     fn is_routed(&self) -> bool {
         self.0.extensions().get::<MatchedPath>().is_some()
     }
@@ -56,23 +57,28 @@ pub struct AdminCaller(pub String);
 /// The tenants whose access tokens the caller may manage. `None` for an operator, who is not restricted. The value is stored in the
 /// request's extensions.
 #[derive(Clone, Debug)]
-pub struct OwnTenants(pub Option<Vec<TenantId>>);
+pub struct ManageableTenants(pub Option<Vec<TenantId>>);
 
 /// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
 /// tenant header that `guard` chose.
-pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
+pub(crate) async fn check(
+    guard: &AccessGuard,
+    tenancy: Tenancy,
+    mut request: Request<Body>,
+    next: Next,
+) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
         translate_datadog_credentials(request.headers_mut(), tenancy == Tenancy::Multi);
     }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
-    let Admission { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
+    let AdmittedRequest { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
         Ok(admission) => admission,
         Err(error) => {
             let mut response = error_response(error, request.method(), request.headers());
             if guard.has_sign_on() {
                 offer_sign_on(&mut response);
             }
-            let (access, name) = guard.describe_refused(&request);
+            let (access, name) = guard.required_access_and_token_name(&request);
             if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
                 attempt.log(&response);
             }
@@ -80,11 +86,11 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
         }
     };
     request.extensions_mut().insert(visible_tenants);
-    if matches!(access, Access::Operator | Access::TenantAdmin) {
+    if matches!(access, RequiredAccess::Operator | RequiredAccess::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
         let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
-        request.extensions_mut().insert(OwnTenants(own_tenants));
+        request.extensions_mut().insert(ManageableTenants(own_tenants));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // An access token that is valid for several tenants does not imply one tenant. If the request names no tenant and the handler needs
@@ -111,7 +117,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
 }
 
 /// Runs the handler, and aborts it with an error if one of the request's tenants is removed in the meantime.
-async fn run_during(lives: &AdmittedLives, request: Request<Body>, next: Next) -> Response<Body> {
+async fn run_during(lives: &TenantRemovalCheck, request: Request<Body>, next: Next) -> Response<Body> {
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
     let mut handler = pin!(next.run(request));

@@ -20,13 +20,13 @@ const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
 /// The serving status of each service. The empty name stands for the whole process. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct Health {
+pub struct ServiceHealth {
     serving: Arc<watch::Sender<BTreeMap<String, bool>>>,
     /// Ends the `Watch` streams, which would otherwise keep their connections open during shutdown.
     ended: CancellationToken,
 }
 
-impl Health {
+impl ServiceHealth {
     /// Creates the status of a process that is not ready yet.
     pub fn new() -> Self {
         let serving = Arc::new(watch::Sender::new(BTreeMap::from([(String::new(), false)])));
@@ -34,14 +34,14 @@ impl Health {
     }
 
     /// Sets whether a service is ready. The empty name sets it for the whole process.
-    pub fn set(&self, service: &str, serving: bool) {
+    pub fn set_serving(&self, service: &str, serving: bool) {
         self.serving.send_modify(|states| {
             states.insert(service.to_owned(), serving);
         });
     }
 
     /// Ends all `Watch` streams. Call it when the process stops.
-    pub fn end(&self) {
+    pub fn end_watch_streams(&self) {
         self.ended.cancel();
     }
 
@@ -71,7 +71,7 @@ impl Health {
     }
 }
 
-impl Default for Health {
+impl Default for ServiceHealth {
     fn default() -> Self {
         Self::new()
     }
@@ -83,7 +83,7 @@ pub(crate) const CHECK: &str = "/grpc.health.v1.Health/Check";
 pub(crate) const WATCH: &str = "/grpc.health.v1.Health/Watch";
 
 #[tonic::async_trait]
-impl HealthRpc for Health {
+impl HealthRpc for ServiceHealth {
     async fn check(
         &self,
         request: tonic::Request<pb::HealthCheckRequest>,

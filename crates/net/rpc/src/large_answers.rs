@@ -33,18 +33,21 @@ tokio::task_local! {
 ///
 /// # Errors
 /// Fails with `internal` if the work panics on that thread, or if the process stops.
-pub async fn run<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
+pub async fn run_inline_if_small<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StatusError> {
     if bytes <= INLINE_BYTES_MAX { Ok(work()) } else { run_blocking(work).await }
 }
 
-/// Like [`run`], for work whose size is not known beforehand. It always uses a blocking thread.
+/// Like [`run_inline_if_small`], for work whose size is not known beforehand. It always uses a blocking thread.
 ///
 /// # Errors
 /// Fails with `internal` if the work panics, or if the process stops.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
     let memory = RequestMemory::current();
-    flamelake_runtime::spawn_blocking(move || memory.within(work))
+    flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
         .await
         .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
 }
@@ -88,7 +91,7 @@ pub(crate) async fn leave_async_thread() {
 
 /// A middleware that compresses large responses of plain routes with gzip on a blocking thread. It leaves all others as they are.
 #[boxed]
-pub async fn compress(request: Request, next: Next) -> Response {
+pub async fn compress_large_responses(request: Request, next: Next) -> Response {
     let wants_gzip = accepts_gzip(request.headers());
     let response = next.run(request).await;
     let is_large = response.body().size_hint().exact().is_some_and(|bytes| bytes > INLINE_BYTES_MAX as u64);
@@ -137,7 +140,7 @@ mod tests {
 
     use super::*;
     use crate::connect::Engine;
-    use crate::content_encoding::unpack;
+    use crate::content_encoding::decompress_body;
     use crate::{Idempotent, RpcRouter, ServerMetrics, Tenancy};
 
     /// A message whose JSON is the id of the thread that wrote it.
@@ -155,7 +158,7 @@ mod tests {
 
     async fn body(response: Response) -> bytes::Bytes {
         let (parts, body) = response.into_parts();
-        unpack(&parts.headers, axum::body::to_bytes(body, usize::MAX).await.unwrap(), usize::MAX).unwrap()
+        decompress_body(&parts.headers, axum::body::to_bytes(body, usize::MAX).await.unwrap(), usize::MAX).unwrap()
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -163,7 +166,7 @@ mod tests {
         let echo = |_, probe: Probe| async { Ok(probe) };
         let router =
             RpcRouter::new().unary("/t.T/Write", Idempotent::No, echo).unary("/t.T/Read", Idempotent::Yes, echo);
-        let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().shared());
+        let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().to_shared_clock());
         let engine = Engine::new(router, Tenancy::Single, 1 << 20, metrics);
         let here = format!("\"{:?}\"", thread::current().id());
         for (path, bytes, stays) in [("/t.T/Write", 1, true), ("/t.T/Write", 1 << 16, false), ("/t.T/Read", 1, false)] {
@@ -187,8 +190,8 @@ mod tests {
         };
         let here = thread::current().id();
         assert_eq!(drive(Box::pin(call)).await.unwrap().map(|id| id == here), [false, true]);
-        assert_eq!(run(INLINE_BYTES_MAX, || thread::current().id()).await.unwrap(), here);
-        assert_ne!(run(INLINE_BYTES_MAX + 1, || thread::current().id()).await.unwrap(), here);
+        assert_eq!(run_inline_if_small(INLINE_BYTES_MAX, || thread::current().id()).await.unwrap(), here);
+        assert_ne!(run_inline_if_small(INLINE_BYTES_MAX + 1, || thread::current().id()).await.unwrap(), here);
     }
 
     #[tokio::test]
@@ -197,7 +200,7 @@ mod tests {
             [(1 << 16, "br, gzip", true), (1 << 16, "gzip;q=0", false), (9, "gzip", false)]
         {
             let route = get(move || async move { "x".repeat(bytes) });
-            let mut router = Router::new().route("/", route).layer(axum::middleware::from_fn(compress));
+            let mut router = Router::new().route("/", route).layer(axum::middleware::from_fn(compress_large_responses));
             let request = http::Request::get("/").header(header::ACCEPT_ENCODING, accepted).body(Body::empty());
             let response = router.call(request.unwrap()).await.unwrap();
             assert_eq!(response.headers().contains_key(header::CONTENT_ENCODING), is_packed);

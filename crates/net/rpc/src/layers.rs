@@ -10,7 +10,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-use flamelake_auth::Guard;
+use flamelake_auth::AccessGuard;
 use futures::FutureExt as _;
 use http::StatusCode;
 use tracing::error;
@@ -27,7 +27,7 @@ use crate::{AllowedHosts, HttpError, Tenancy, browser, connect, guard};
 pub(crate) struct Layers {
     pub(crate) metrics: ServerMetrics,
     pub(crate) hosts: AllowedHosts,
-    pub(crate) guard: Option<Guard>,
+    pub(crate) guard: Option<AccessGuard>,
     pub(crate) tenancy: Tenancy,
     pub(crate) otlp_paths: HashSet<&'static str>,
 }

@@ -36,7 +36,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
     let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
-    let response = match share.as_ref().map(|share| (share.memory().refusal(), share.fault())) {
+    let response = match share.as_ref().map(|share| (share.memory().refusal_error(), share.fault())) {
         Some((Some(error), _)) => replace_with_memory_error(&error, response),
         Some((None, Some(fault))) => replace_with_client_error(fault, response),
         Some((None, None)) | None => response,
@@ -63,7 +63,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
 /// Creates the request's span. It continues the caller's trace, if there is one.
 fn request_span(request: &Request<Body>, method: &'static str, route: &str) -> Span {
     let span = tracing::trace_span!(
-        target: telemetry::SPAN,
+        target: telemetry::EXPORTED_SPAN_TARGET,
         "request",
         otel.name = format!("{method} {route}"),
         otel.kind = "server",

@@ -40,7 +40,7 @@ impl MeteredBuffer<'_> {
     fn charge(&mut self) {
         self.steps += STEPS_PER_CHARGE;
         let bytes = STEPS_PER_CHARGE * STEP_BYTES + std::mem::take(&mut self.copied);
-        let taken = if self.steps > STEPS_MAX { Err(too_many("fields")) } else { self.memory.take(bytes) };
+        let taken = if self.steps > STEPS_MAX { Err(too_many("fields")) } else { self.memory.reserve_bytes(bytes) };
         self.steps_until_charge = STEPS_PER_CHARGE;
         if let Err(error) = taken {
             self.refused = Some(error);
@@ -82,7 +82,10 @@ impl Buf for MeteredBuffer<'_> {
 ///
 /// # Errors
 /// Fails with `invalid_argument` if the message is malformed, and with `resource_exhausted` or `unavailable` if it needs too much memory.
-pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) -> Result<M, StatusError> {
+pub fn decode_within_memory_limit<M: prost::Message + Default>(
+    body: Bytes,
+    memory: &RequestMemory,
+) -> Result<M, StatusError> {
     let mut body =
         MeteredBuffer { rest: body, memory, steps_until_charge: STEPS_PER_CHARGE, steps: 0, copied: 0, refused: None };
     let decoded = M::decode(&mut body);
@@ -96,10 +99,10 @@ pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) 
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
-pub fn charge_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
+pub fn reserve_memory_for_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
     // Strings are copied or decoded from base64, so reserve the size of the body too. Separators inside strings are also counted below, but
     // large strings contain few of them.
-    memory.take(body.len())?;
+    memory.reserve_bytes(body.len())?;
     let mut steps = 0;
     for _ in memchr::memchr3_iter(b',', b'{', b'[', body) {
         steps += 1;
@@ -107,7 +110,7 @@ pub fn charge_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> R
             if steps > STEPS_MAX {
                 return Err(too_many("values"));
             }
-            memory.take(STEPS_PER_CHARGE * value_bytes)?;
+            memory.reserve_bytes(STEPS_PER_CHARGE * value_bytes)?;
         }
     }
     Ok(())
@@ -144,12 +147,12 @@ mod tests {
         };
         let body = Bytes::from(message.encode_to_vec());
         let pool = pool(1 << 20);
-        let memory = pool.share();
-        let read: List = decode(body.clone(), &memory).unwrap();
+        let memory = pool.new_request_memory();
+        let read: List = decode_within_memory_limit(body.clone(), &memory).unwrap();
         assert_eq!(read, message);
         assert!(body.as_ptr_range().contains(&read.raw[1].as_ptr()), "not copied");
         assert!(pool.used() < 800_000, "{} bytes", pool.used());
-        let cut = decode::<List>(body.slice(..body.len() - 1), &memory).unwrap_err();
+        let cut = decode_within_memory_limit::<List>(body.slice(..body.len() - 1), &memory).unwrap_err();
         assert_eq!(cut.code, ErrorCode::InvalidArgument);
     }
 
@@ -159,10 +162,11 @@ mod tests {
         let one = |field: u8| [field << 3 | 2, 0].repeat(8 << 20);
         let nested = [&[0x0a, 0x80, 0x80, 0x80, 0x08][..], &one(1)].concat();
         for body in [one(1), one(2), nested] {
-            let error = decode::<List>(Bytes::from(body.clone()), &pool.share()).unwrap_err();
+            let error =
+                decode_within_memory_limit::<List>(Bytes::from(body.clone()), &pool.new_request_memory()).unwrap_err();
             assert_eq!(error.code, ErrorCode::ResourceExhausted);
             assert!(error.message.contains("server.request-bodies-bytes-max"), "{}", error.message);
-            let error = decode::<List>(Bytes::from(body), &RequestMemory::unbounded()).unwrap_err();
+            let error = decode_within_memory_limit::<List>(Bytes::from(body), &RequestMemory::unbounded()).unwrap_err();
             assert!(error.message.contains("more than 8388608 fields"), "{}", error.message);
         }
         assert_eq!(pool.used(), 0);
@@ -171,7 +175,7 @@ mod tests {
     #[test]
     fn json_is_charged_by_its_values() {
         let pool = pool(32 << 20);
-        let charge = |body: &str| charge_json(body.as_bytes(), &pool.share(), STEP_BYTES);
+        let charge = |body: &str| reserve_memory_for_json(body.as_bytes(), &pool.new_request_memory(), STEP_BYTES);
         charge(&format!(r#"{{"texts":["{}"]}}"#, "x".repeat(16 << 20))).unwrap();
         let error = charge(&format!(r#"{{"lists":[{}{{}}]}}"#, "{},".repeat(1 << 20))).unwrap_err();
         assert_eq!(error.code, ErrorCode::ResourceExhausted);

@@ -2,11 +2,11 @@
 
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
-use flamelake_runtime::metrics::{exponential, start_at_zero};
+use flamelake_runtime::metrics::{exponential_buckets, start_at_zero};
 use flamelake_telemetry::Exemplars;
 use prometheus::{IntCounter, IntGauge, Registry};
 
-use crate::RequestPool;
+use crate::RequestMemoryPool;
 
 pub(crate) const DURATION_SECONDS: [f64; 14] =
     [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
@@ -16,9 +16,9 @@ flamelake_runtime::metrics! {
         duration: HistogramVec = "flamelake_request_duration_seconds", "Time until the response to a request begins.",
             &["method", "route", "status_code"], buckets DURATION_SECONDS.to_vec();
         request_bytes: HistogramVec = "flamelake_request_message_bytes", "Size of request bodies as sent.",
-            &["method", "route"], buckets exponential(1024.0, 4.0, 10);
+            &["method", "route"], buckets exponential_buckets(1024.0, 4.0, 10);
         response_bytes: HistogramVec = "flamelake_response_message_bytes", "Size of response bodies as sent.",
-            &["method", "route"], buckets exponential(1024.0, 4.0, 10);
+            &["method", "route"], buckets exponential_buckets(1024.0, 4.0, 10);
         inflight: IntGaugeVec = "flamelake_inflight_requests", "Requests that have not been answered yet.", &["method", "route"];
         connections: IntGauge = "flamelake_tcp_connections", "Open connections.";
         panics: IntCounter = "flamelake_panics_total", "Requests whose handler panicked.";
@@ -58,9 +58,14 @@ impl ServerMetrics {
 
     /// Creates a memory pool for the requests of one or several ports. The pool refuses all reservations while `pressure` reports that the
     /// process is close to its memory limit.
-    pub fn request_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestPool {
+    pub fn request_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestMemoryPool {
         self.values.request_memory_max.set(i64::try_from(bytes_max).unwrap_or(i64::MAX));
-        RequestPool::new(bytes_max, pressure, self.values.request_memory.clone(), self.values.memory_refusals.clone())
+        RequestMemoryPool::new(
+            bytes_max,
+            pressure,
+            self.values.request_memory.clone(),
+            self.values.memory_refusals.clone(),
+        )
     }
 
     pub(crate) fn panics(&self) -> IntCounter {

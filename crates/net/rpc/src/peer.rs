@@ -54,7 +54,7 @@ flamelake_config::section! {
 
 /// Channels to other processes by address. Each is opened on first use. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Peers {
+pub struct PeerChannels {
     config: Arc<PeerConfig>,
     tls: Option<Arc<PeerTls>>,
     channels: Arc<Mutex<HashMap<String, Arc<ChannelPool>>>>,
@@ -66,7 +66,7 @@ struct ChannelPool {
     next: AtomicUsize,
 }
 
-impl Peers {
+impl PeerChannels {
     /// Creates an empty set of channels. Calls use plain text unless [`with_tls`](Self::with_tls) is called.
     pub fn new(config: PeerConfig) -> Self {
         Self { config: Arc::new(config), tls: None, channels: Arc::default() }
@@ -100,7 +100,7 @@ impl Peers {
     }
 
     /// Closes the channels to all addresses for which `is_member` returns false, because their processes have left the cluster.
-    pub fn keep_only(&self, is_member: impl Fn(&str) -> bool) {
+    pub fn retain_addresses(&self, is_member: impl Fn(&str) -> bool) {
         self.channels.lock().retain(|address, _| is_member(address));
     }
 
@@ -133,13 +133,13 @@ impl Peers {
 }
 
 /// Wraps a message in a request with the protocol version, the timeout and the trace context. A zero timeout means no deadline.
-pub fn request<T>(message: T, timeout: Duration) -> Request<T> {
+pub fn build_peer_request<T>(message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(PROTOCOL));
     if !timeout.is_zero() {
         request.set_timeout(timeout);
     }
-    flamelake_telemetry::trace_headers(|name, value| {
+    flamelake_telemetry::inject_trace_headers(|name, value| {
         let name = MetadataKey::<Ascii>::from_bytes(name.as_bytes());
         if let (Ok(name), Ok(value)) = (name, MetadataValue::try_from(value)) {
             request.metadata_mut().insert(name, value);
@@ -149,7 +149,7 @@ pub fn request<T>(message: T, timeout: Duration) -> Request<T> {
 }
 
 /// Checks the caller's protocol version, and returns the message and the caller's timeout.
-pub fn accept<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
+pub fn accept_peer_request<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
     let header = request.metadata().get(PROTOCOL_HEADER).and_then(|value| value.to_str().ok());
     match header.and_then(|text| text.parse::<u32>().ok()) {
         Some(protocol) if (PROTOCOL_OLDEST..=PROTOCOL).contains(&protocol) => {}
@@ -216,7 +216,7 @@ pub fn was_never_sent(status: &Status) -> bool {
 }
 
 /// Converts the status of a failed call to an error that names the peer. An unreachable peer gives `unavailable`.
-pub fn call_error(peer: &str, status: &Status) -> StatusError {
+pub fn error_from_peer_status(peer: &str, status: &Status) -> StatusError {
     let mut error = from_grpc_status(status);
     let is_transport = std::error::Error::source(status).is_some();
     if is_transport && matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal | ErrorCode::Canceled) {
@@ -243,11 +243,11 @@ mod tests {
 
     #[test]
     fn other_protocols_are_refused_with_the_remedy() {
-        let ours = request((), Duration::from_secs(3));
-        assert_eq!(accept(ours).unwrap().1, Some(Duration::from_secs(3)));
-        let mut newer = request((), Duration::ZERO);
+        let ours = build_peer_request((), Duration::from_secs(3));
+        assert_eq!(accept_peer_request(ours).unwrap().1, Some(Duration::from_secs(3)));
+        let mut newer = build_peer_request((), Duration::ZERO);
         newer.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(99));
-        assert!(accept(newer).unwrap_err().message().contains("one version at a time"));
-        assert_eq!(accept(Request::new(())).unwrap_err().code(), tonic::Code::FailedPrecondition);
+        assert!(accept_peer_request(newer).unwrap_err().message().contains("one version at a time"));
+        assert_eq!(accept_peer_request(Request::new(())).unwrap_err().code(), tonic::Code::FailedPrecondition);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use flamelake_model::StatusError;
 use flamelake_runtime::memory::MemoryPressure;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 
@@ -18,7 +18,7 @@ tokio::task_local! {
 
 /// The memory budget for all requests of one or several ports. Clones share it.
 #[derive(Clone, Debug)]
-pub struct RequestPool(Arc<Pool>);
+pub struct RequestMemoryPool(Arc<Pool>);
 
 #[derive(Debug)]
 struct Pool {
@@ -29,13 +29,13 @@ struct Pool {
     refused: IntCounterVec,
 }
 
-impl RequestPool {
+impl RequestMemoryPool {
     pub(crate) fn new(max: usize, pressure: MemoryPressure, held: IntGauge, refused: IntCounterVec) -> Self {
         Self(Arc::new(Pool { used: AtomicUsize::new(0), max, pressure, held, refused }))
     }
 
     /// Creates the record of the memory that one request reserves from this pool.
-    pub fn share(&self) -> RequestMemory {
+    pub fn new_request_memory(&self) -> RequestMemory {
         let share = Share {
             pool: self.clone(),
             bytes: AtomicUsize::new(0),
@@ -94,10 +94,10 @@ impl Refusal {
 
 #[derive(Debug)]
 struct Share {
-    pool: RequestPool,
+    pool: RequestMemoryPool,
     bytes: AtomicUsize,
     refusal: OnceLock<Refusal>,
-    charges: Mutex<Vec<Charge>>,
+    charges: Mutex<Vec<MemoryReservation>>,
 }
 
 impl Drop for Share {
@@ -123,12 +123,12 @@ impl RequestMemory {
     }
 
     /// Makes [`current`](Self::current) return this value while `future` runs.
-    pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn set_current_for_future<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
     /// Makes [`current`](Self::current) return this value while `work` runs. Use it to continue a request on another thread.
-    pub fn within<T>(self, work: impl FnOnce() -> T) -> T {
+    pub fn set_current_for_closure<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
 
@@ -136,13 +136,13 @@ impl RequestMemory {
     ///
     /// # Errors
     /// Fails with `resource_exhausted` if the request alone exceeds the limit, and with `unavailable` if the memory is currently in use.
-    pub fn take(&self, bytes: usize) -> Result<(), StatusError> {
+    pub fn reserve_bytes(&self, bytes: usize) -> Result<(), StatusError> {
         let Some(share) = &self.0 else { return Ok(()) };
         share.take(bytes).map_err(|refusal| share.refuse(refusal))
     }
 
     /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
-    pub fn hold(&self, charge: Charge) {
+    pub fn keep_query_reservation(&self, charge: MemoryReservation) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
         }
@@ -165,7 +165,7 @@ impl RequestMemory {
     }
 
     /// Why the request was refused memory, if it was.
-    pub fn refusal(&self) -> Option<StatusError> {
+    pub fn refusal_error(&self) -> Option<StatusError> {
         Some(self.0.as_ref()?.refusal.get()?.status())
     }
 }
@@ -185,7 +185,7 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Some(max) = pressure.exceeded(bytes as u64) {
+        if let Some(max) = pressure.exceeded_limit_bytes(bytes as u64) {
             return Err(Refusal::Pressure { max });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
@@ -203,12 +203,12 @@ pub(crate) mod tests {
 
     use super::*;
 
-    pub(crate) fn pool(max: usize) -> RequestPool {
+    pub(crate) fn pool(max: usize) -> RequestMemoryPool {
         let refused = IntCounterVec::new(Opts::new("refused", "help"), &["bound"]).unwrap();
-        RequestPool::new(max, MemoryPressure::never(), IntGauge::new("held", "help").unwrap(), refused)
+        RequestMemoryPool::new(max, MemoryPressure::unlimited(), IntGauge::new("held", "help").unwrap(), refused)
     }
 
-    impl RequestPool {
+    impl RequestMemoryPool {
         pub(crate) fn used(&self) -> usize {
             self.0.used.load(Ordering::Relaxed)
         }
@@ -217,23 +217,23 @@ pub(crate) mod tests {
     #[test]
     fn what_never_fits_is_told_from_what_fits_later() {
         let pool = pool(100);
-        let first = pool.share();
-        let second = pool.share();
-        first.take(60).unwrap();
-        assert_eq!(second.take(60).unwrap_err().code, ErrorCode::Unavailable);
-        assert_eq!(second.take(101).unwrap_err().code, ErrorCode::ResourceExhausted);
+        let first = pool.new_request_memory();
+        let second = pool.new_request_memory();
+        first.reserve_bytes(60).unwrap();
+        assert_eq!(second.reserve_bytes(60).unwrap_err().code, ErrorCode::Unavailable);
+        assert_eq!(second.reserve_bytes(101).unwrap_err().code, ErrorCode::ResourceExhausted);
         assert_eq!(pool.used(), 60, "what is refused is not held");
-        assert_eq!(second.refusal().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
+        assert_eq!(second.refusal_error().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
         first.release(10);
         assert_eq!(pool.used(), 50);
         first.release(1000);
         assert_eq!(pool.used(), 0);
-        first.take(60).unwrap();
+        first.reserve_bytes(60).unwrap();
         let clone = first.clone();
         drop(first);
-        assert!(second.take(60).is_err());
+        assert!(second.reserve_bytes(60).is_err());
         drop(clone);
-        second.take(60).unwrap();
+        second.reserve_bytes(60).unwrap();
         assert_eq!(pool.0.refused.with_label_values(&["requests"]).get(), 1, "a request is counted once");
         drop(second);
         assert_eq!((pool.used(), pool.0.held.get()), (0, 0));
@@ -243,11 +243,13 @@ pub(crate) mod tests {
     #[expect(clippy::disallowed_methods, reason = "it must be another thread")]
     async fn work_finds_the_memory_of_its_request() {
         let pool = pool(10);
-        let taken = pool.share().scope(async {
+        let taken = pool.new_request_memory().set_current_for_future(async {
             let memory = RequestMemory::current();
-            std::thread::spawn(|| memory.within(|| RequestMemory::current().take(11))).join().unwrap()
+            std::thread::spawn(|| memory.set_current_for_closure(|| RequestMemory::current().reserve_bytes(11)))
+                .join()
+                .unwrap()
         });
         assert!(taken.await.is_err());
-        assert!(RequestMemory::current().take(usize::MAX).is_ok(), "no request asks");
+        assert!(RequestMemory::current().reserve_bytes(usize::MAX).is_ok(), "no request asks");
     }
 }

@@ -140,7 +140,7 @@ impl RpcRouter {
 
     /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
     /// handler responds with `unimplemented`.
-    pub fn known_methods(mut self, methods: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
+    pub fn declare_known_methods(mut self, methods: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
         for (path, idempotent) in methods {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });
         }
@@ -166,7 +166,7 @@ impl RpcRouter {
         self.header_checks.extend(other.header_checks);
         other.routes.into_iter().fold(self, |router, (path, route)| match route.handler {
             Some(_) => router.add(path, route),
-            None => router.known_methods([(path, route.idempotent)]),
+            None => router.declare_known_methods([(path, route.idempotent)]),
         })
     }
 

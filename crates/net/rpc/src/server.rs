@@ -125,7 +125,7 @@ impl Server {
 
     /// Serves an existing listener.
     pub fn from_listener(listener: TcpListener, config: ServerConfig, metrics: ServerMetrics) -> io::Result<Self> {
-        let own_pool = || metrics.request_pool(config.bodies_bytes_max, MemoryPressure::never());
+        let own_pool = || metrics.request_pool(config.bodies_bytes_max, MemoryPressure::unlimited());
         let pool = config.request_pool.clone().unwrap_or_else(own_pool);
         let bodies = BodyBudget::new(pool, config.body_idle_timeout, config.body_timeout);
         let address = listener.local_addr()?;
@@ -308,7 +308,7 @@ async fn serve(
         head.extensions.insert(caller);
     }
     let is_http1 = head.version < Version::HTTP_2;
-    let mut response = memory.scope(site.routes.oneshot(Request::from_parts(head, body))).await?;
+    let mut response = memory.set_current_for_future(site.routes.oneshot(Request::from_parts(head, body))).await?;
     if is_http1 && has_grpc_trailers(&response) {
         response.headers_mut().insert(header::TRAILER, GRPC_TRAILERS);
     }

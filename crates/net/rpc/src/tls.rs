@@ -14,4 +14,4 @@ pub use config::{AdminTlsConfig, ClientAuth, GrpcTlsConfig, HttpTlsConfig, Liste
 pub use files::TlsError;
 pub use listen::ListenTls;
 pub use peer::PeerTls;
-pub use validity::{CertificateUse, Validity};
+pub use validity::{CertificateKind, CertificateValidity};

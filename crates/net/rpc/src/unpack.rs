@@ -49,7 +49,7 @@ fn unpack(
     // Allow one byte more than expected, so that a short read shows the end of the stream.
     let mut room = size.unwrap_or(FIRST_BYTES) + 1;
     loop {
-        memory.take(room)?;
+        memory.reserve_bytes(room)?;
         plain.reserve_exact(room);
         let read = packed.by_ref().take(room as u64).read_to_end(&mut plain);
         let read = read.map_err(|error| StatusError::invalid_argument(format!("decompression failed: {error}")))?;
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn unpacked_bytes_are_charged_once_and_exactly() {
         let pool = pool(2 << 20);
-        let memory = pool.share();
+        let memory = pool.new_request_memory();
         assert_eq!(run(&gzip(&[7; 1 << 20]), 1 << 20, &memory).unwrap().len(), 1 << 20);
         assert_eq!(pool.used(), (1 << 20) + 1);
         assert_eq!(run(&gzip(&[7; 2 << 20]), 8 << 20, &memory), Err(ErrorCode::ResourceExhausted), "the pool");

@@ -8,12 +8,12 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{IngesterAdminApi, Member, SingleIngester};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SingleIngester};
 use flamelake_block::meta::LogRange;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
-use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, OwnsAll};
+use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants};
 use flamelake_config::Limits;
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
@@ -55,7 +55,7 @@ impl IngesterAdminApi for NoIngester {
 /// Builds a partition whose stacks follow a power law. One stack in twenty is unique to this block.
 fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     let mut names = StdRng::seed_from_u64(0);
-    let mut frame = FrameBuilder::cpu("bench").group(&[]);
+    let mut frame = FrameBuilder::cpu("bench").start_series(&[]);
     for stack in 0..STACKS {
         let own = if stack % 20 == 0 { number } else { 0 };
         let depth = names.random_range(5..25);
@@ -65,7 +65,7 @@ fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame.build(), &mut stacks);
+    table.intern_frame(&frame.build(), &mut stacks);
     let mut random = StdRng::seed_from_u64(number);
     let series = (0..SERIES).map(|pod| series(pod, profiles, number, &stacks, &mut random)).collect();
     PartitionRows { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }
@@ -95,7 +95,7 @@ fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut 
 }
 
 fn bucket(folder: &Path) -> Bucket {
-    Bucket::filesystem(folder, "", BucketDeps::default()).expect("the temporary folder is usable")
+    Bucket::open_filesystem(folder, "", BucketDeps::default()).expect("the temporary folder is usable")
 }
 
 fn catalog(bucket: &Bucket) -> Arc<CatalogStore> {
@@ -137,8 +137,8 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let deps = CompactorDeps {
         bucket,
         catalog: Arc::clone(&catalog),
-        ownership: Arc::new(OwnsAll),
-        ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(Member {
+        ownership: Arc::new(OwnsAllTenants),
+        ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(NoIngester) as _,
         })),
@@ -149,11 +149,14 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let compactor = Compactor::new(CompactorConfig::default(), deps);
     let tenant = TenantId::anonymous();
     let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
-    let job = Job { level: 1, blocks: state.blocks.keys().copied().collect() };
+    let job = BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() };
     assert_eq!(job.blocks.len(), BLOCKS as usize, "the blocks were prepared");
     let cpu = cpu_seconds();
     let memory = peak_bytes();
-    assert!(compactor.run_job(&tenant, &state, &job).await.expect("the merge succeeds"), "the merge was not committed");
+    assert!(
+        compactor.run_merge_job(&tenant, &state, &job).await.expect("the merge succeeds"),
+        "the merge was not committed"
+    );
     (cpu_seconds() - cpu, peak_bytes() - memory)
 }
 

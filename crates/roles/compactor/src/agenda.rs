@@ -60,13 +60,13 @@ impl CatalogSummary {
         }
         Self {
             version: state.version,
-            is_format_2: state.is_format_2(),
+            is_format_2: state.is_format_2_or_later(),
             digest: state.blocks.keys().fold(0, |digest, block| digest ^ block.0),
             levels,
             bytes: state.blocks.values().map(|meta| meta.bytes).sum(),
             oldest_ns: state.blocks.values().map(|meta| meta.max_time_ns).min(),
             oldest_single_ns: state.blocks.values().filter(|meta| !meta.is_hourly).map(|meta| meta.max_time_ns).min(),
-            destruction_ms: catalog.next_destruction_ms(state),
+            destruction_ms: catalog.next_block_deletion_ms(state),
             has_deleted: state.reasons.values().any(|reason| *reason == RemovalReason::Deleted),
             has_marks: !state.marks.is_empty(),
         }
@@ -159,7 +159,7 @@ impl Agenda {
     }
 
     fn is_current(&self, life: &TenantLife) -> bool {
-        self.lives.number(&life.tenant) == life.number
+        self.lives.current_life_number(&life.tenant) == life.number
     }
 
     pub(crate) fn facts(&self, tenant: &TenantId) -> Option<CatalogSummary> {

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_block::meta::{BlockMeta, Ulid, VERSION_PERIODS};
-use flamelake_catalog::{CatalogError, CatalogState, CommitOutcome, FORMAT_SHARDS, RemovalReason};
+use flamelake_block::meta::{BLOCK_VERSION_WITH_PERIODS, BlockMeta, Ulid};
+use flamelake_catalog::{CATALOG_FORMAT_WITH_SHARDS, CatalogError, CatalogState, CommitOutcome, RemovalReason};
 use flamelake_model::TenantId;
-use flamelake_object_storage::FreeSpace;
+use flamelake_object_storage::FreeSpaceLevel;
 use flamelake_query_engine::SourceError;
 use flamelake_runtime::boxed;
 use futures::future::join_all;
@@ -23,7 +23,9 @@ use crate::Compactor;
 use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
 use crate::error::MergeError;
 use crate::merge::{KeptRows, MergeJob, MergeOutput, MergedBlock, merge};
-use crate::plan::{Job, PlanLimits, Task, next_change_ns, next_completion_ns, plan, plan_shards};
+use crate::plan::{
+    BlocksToMerge, MergeTask, PlanLimits, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
+};
 
 /// Maximum number of commit conflicts in a row. At this limit, the tenant's merges wait for the next round.
 const LOST_RACES_MAX: usize = 3;
@@ -55,7 +57,8 @@ impl Compactor {
         let mut lost = 0;
         let mut permits_min = 1;
         // Merge only while there is disk space, because the merged block needs space beside its source blocks until those are deleted.
-        while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
+        while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpaceLevel::Enough
+        {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
             let state = self.deps.catalog.load_without_listing(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
@@ -76,7 +79,7 @@ impl Compactor {
             // for that block.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
-            if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
+            if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpaceLevel::Enough {
                 break;
             }
             // Read the pending deletes after the catalog state, not before. A delete applies only to rows that were pushed before it. This
@@ -95,7 +98,7 @@ impl Compactor {
                 permits_min = SMALL_MERGES;
                 continue;
             }
-            match self.run_task(tenant, &state, &task).await {
+            match self.run_merge_task(tenant, &state, &task).await {
                 Ok(true) => {
                     turn.merges += 1;
                     lost = 0;
@@ -119,7 +122,7 @@ impl Compactor {
     /// Whether all processes of the cluster can read block format 3. That format is needed to divide blocks by time and to store hourly
     /// sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
-        state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS
+        state.format.max(self.deps.catalog.max_allowed_format()) >= BLOCK_VERSION_WITH_PERIODS
     }
 
     /// Plans the tenant's merges, without those that `compactor.retention-size` does not allow.
@@ -129,7 +132,7 @@ impl Compactor {
         state: &CatalogState,
         excluded: &BTreeSet<Ulid>,
         now_ns: i64,
-    ) -> Vec<Task> {
+    ) -> Vec<MergeTask> {
         let mut tasks = self.plan_by_format(tenant, state, excluded, now_ns);
         tasks.retain(|task| self.fits_size_retention(state, task));
         tasks
@@ -142,17 +145,17 @@ impl Compactor {
         state: &CatalogState,
         excluded: &BTreeSet<Ulid>,
         now_ns: i64,
-    ) -> Vec<Task> {
-        if !state.is_format_2() {
-            return plan(blocks_of(state, false), excluded, &self.plan_limits(tenant, false), now_ns)
+    ) -> Vec<MergeTask> {
+        if !state.is_format_2_or_later() {
+            return plan_merges(blocks_of(state, false), excluded, &self.plan_limits(tenant, false), now_ns)
                 .into_iter()
-                .map(Task::from)
+                .map(MergeTask::from)
                 .collect();
         }
         let may_cut = self.may_write_version_3(state);
         let [of_singles, of_sums] = [false, true].map(|is_hourly| {
             let limits = PlanLimits { may_cut, ..self.plan_limits(tenant, is_hourly) };
-            plan_shards(
+            plan_sharded_merges(
                 blocks_of(state, is_hourly),
                 excluded,
                 &limits,
@@ -172,7 +175,7 @@ impl Compactor {
             let until_ns = |is_hourly: bool| {
                 let blocks = blocks_of(state, is_hourly);
                 let limits = self.plan_limits(tenant, is_hourly);
-                match state.is_format_2() {
+                match state.is_format_2_or_later() {
                     true => next_change_ns(blocks, &limits, now_ns),
                     false => next_completion_ns(blocks, &limits, now_ns),
                 }
@@ -185,21 +188,31 @@ impl Compactor {
     }
 
     /// Returns how many permits of the merge semaphore a job needs: 1 for a small job, and `SMALL_MERGES` for any other.
-    fn permits_for(&self, state: &CatalogState, job: &Job) -> u32 {
+    fn permits_for(&self, state: &CatalogState, job: &BlocksToMerge) -> u32 {
         let bytes: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
         if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
     }
 
     /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of the
     /// source blocks.
-    pub async fn run_job(&self, tenant: &TenantId, state: &CatalogState, job: &Job) -> Result<bool, MergeError> {
-        self.run_task(tenant, state, &Task::from(job.clone())).await
+    pub async fn run_merge_job(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        job: &BlocksToMerge,
+    ) -> Result<bool, MergeError> {
+        self.run_merge_task(tenant, state, &MergeTask::from(job.clone())).await
     }
 
     /// Runs a merge whose rows may be divided among several result blocks, by shard (a subset of the tenant's services) or by time. A
     /// single commit adds all results. Returns `false` if another commit has already removed one of the source blocks.
     #[boxed]
-    pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
+    pub async fn run_merge_task(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        task: &MergeTask,
+    ) -> Result<bool, MergeError> {
         self.replace_blocks(tenant, state, task, RemovalReason::Merged).await
     }
 
@@ -208,7 +221,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        task: &Task,
+        task: &MergeTask,
         reason: RemovalReason,
     ) -> Result<bool, MergeError> {
         let job = &task.job;
@@ -221,7 +234,7 @@ impl Compactor {
         let merge_job = MergeJob {
             ulids: &ids,
             task,
-            is_format_2: state.is_format_2(),
+            is_format_2: state.is_format_2_or_later(),
             rows_bytes_max: self.config.rows_bytes_max(),
             kept: KeptRows::All,
         };
@@ -232,7 +245,7 @@ impl Compactor {
         let id = ids[0];
         let results = add.len();
         let bytes = add.iter().map(|meta| meta.bytes).sum::<u64>();
-        match self.deps.catalog.replace(tenant, &job.blocks, add, reason).await? {
+        match self.deps.catalog.replace_blocks(tenant, &job.blocks, add, reason).await? {
             CommitOutcome::Committed(after) if task.hourly_labels.is_some() => {
                 self.report_summed_blocks(tenant, job, state, &after).await;
             }
@@ -262,7 +275,7 @@ impl Compactor {
     pub(crate) async fn handle_failure(
         &self,
         tenant: &TenantId,
-        job: &Job,
+        job: &BlocksToMerge,
         failed: MergeError,
     ) -> Result<(), MergeError> {
         let live = self.deps.catalog.load(tenant).await?;
@@ -316,7 +329,7 @@ impl Compactor {
                 return false;
             }
         };
-        self.agenda.note_allowed_format(self.deps.catalog.allowed_format());
+        self.agenda.note_allowed_format(self.deps.catalog.max_allowed_format());
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
@@ -347,9 +360,13 @@ impl Compactor {
             return self.take_turn(tenant, self.config.compaction_interval).await;
         }
         let mut facts = self.facts(tenant).await?;
-        let has_room = self.deps.bucket.free_space() == FreeSpace::Enough;
-        if !facts.is_format_2 && facts.version > 0 && has_room && self.deps.catalog.allowed_format() >= FORMAT_SHARDS {
-            facts = self.record_state(tenant, &*self.deps.catalog.upgrade(tenant).await?);
+        let has_room = self.deps.bucket.free_space() == FreeSpaceLevel::Enough;
+        if !facts.is_format_2
+            && facts.version > 0
+            && has_room
+            && self.deps.catalog.max_allowed_format() >= CATALOG_FORMAT_WITH_SHARDS
+        {
+            facts = self.record_state(tenant, &*self.deps.catalog.upgrade_to_format_2(tenant).await?);
             info!(%tenant, version = facts.version, "upgrade done: the catalog has format 2 now, which earlier releases cannot read");
         }
         self.agenda
@@ -368,7 +385,7 @@ impl Compactor {
         let blocks = facts.levels.iter().sum::<i64>() as usize;
         let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
-            self.agenda.record_checkpoint(tenant, self.deps.catalog.checkpoint(tenant).await?);
+            self.agenda.record_checkpoint(tenant, self.deps.catalog.checkpoint_newest_state(tenant).await?);
         }
         turn
     }

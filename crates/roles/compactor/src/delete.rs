@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::Request;
+use flamelake_catalog::delete_objects::StoredDeleteRequest;
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
 use flamelake_wire::deletes::DeleteStatus;
@@ -44,7 +44,9 @@ impl Compactor {
         }
         let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.deps.clock.random());
         let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
-        folder.put_new(&Request::new(id, self.now_ms(), request.selector.clone(), &request.predicate)).await?;
+        folder
+            .put_new(&StoredDeleteRequest::new(id, self.now_ms(), request.selector.clone(), &request.predicate))
+            .await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
         // The delete is durable from here on. If one of the next two steps fails, a later round of the compactor still completes the
@@ -73,7 +75,7 @@ impl Compactor {
 
     /// The status of a delete, or `None` if the id is unknown.
     #[boxed]
-    pub async fn show_delete(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
+    pub async fn delete_status(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
         self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, id)).await
     }
 
@@ -89,7 +91,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn work_on_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
+    pub async fn advance_pending_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
@@ -164,7 +166,7 @@ impl Compactor {
     /// Advances the deletes that this process has just accepted. If `all` is true, also advances the pending deletes of all tenants that
     /// this compactor is responsible for.
     #[boxed]
-    pub async fn delete_round(&self, all: bool) {
+    pub async fn run_delete_round(&self, all: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
         if all {
@@ -183,7 +185,7 @@ impl Compactor {
         // One tenant at a time, because a rewrite needs as much memory as a merge.
         for tenant in &tenants {
             self.agenda.record_pending_delete(tenant);
-            match self.work_on_deletes(tenant).await {
+            match self.advance_pending_deletes(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
                     // Remove the marker objects that announce this tenant's deletes. They were listed earlier, and no delete is pending
@@ -193,7 +195,7 @@ impl Compactor {
                     }
                 }
                 Ok(left) => pending += left,
-                // `work_on_deletes` has already logged each failure.
+                // `advance_pending_deletes` has already logged each failure.
                 Err(_) => {
                     pending += 1;
                     self.metrics.delete_failures_total.inc();

@@ -59,7 +59,7 @@ fn encode(state: &CatalogState) -> Vec<u8> {
             max_time_ns: meta.max_time_ns,
             level: meta.level,
             shard: meta.shard.index(),
-            shard_bits: meta.shard.bits(),
+            shard_bits: meta.shard.prefix_bits(),
             bytes: meta.bytes,
             catalog_version: state.version,
         };

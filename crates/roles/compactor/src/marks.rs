@@ -4,7 +4,7 @@
 //! left over if its ingester has left the ring. A repair of the catalog replaces all marks with a single mark that sends queries to every
 //! ingester.
 
-use flamelake_catalog::{CatalogError, CatalogState, Commit, OpenMark};
+use flamelake_catalog::{CatalogError, CatalogState, Commit, OpenLogMark};
 use flamelake_model::TenantId;
 use futures::future::join_all;
 use tracing::{info, warn};
@@ -20,7 +20,7 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<bool, CatalogError> {
         let members = self.deps.ingesters.all_ingesters();
-        let mut close = Vec::<OpenMark>::new();
+        let mut close = Vec::<OpenLogMark>::new();
         let mut is_unfinished = false;
         for mark in &state.marks {
             match mark.ingester() {
@@ -37,7 +37,7 @@ impl Compactor {
             }
         }
         if !close.is_empty() {
-            self.deps.catalog.commit(tenant, Commit::for_marks(&[], &close)).await?;
+            self.deps.catalog.commit(tenant, Commit::for_open_log_marks(&[], &close)).await?;
             info!(%tenant, marks = close.len(), "closed leftover catalog marks, so queries are no longer sent to ingesters that have no rows of the tenant");
         }
         Ok(is_unfinished)

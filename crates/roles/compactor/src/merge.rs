@@ -43,7 +43,7 @@ use self::rows::RowsMerger;
 use self::slices::{join_slices, slices};
 use self::uploads::Uploads;
 use crate::error::MergeError;
-use crate::plan::Task;
+use crate::plan::MergeTask;
 
 /// The memory per buffered sample: its stack and value, once as read and once more while they are encoded.
 const SAMPLE_BYTES: u64 = 24;
@@ -177,7 +177,7 @@ fn row_samples(row: &ProfileRow) -> u64 {
 pub(crate) struct MergeJob<'a> {
     /// One block id for each block that the task writes.
     pub(crate) ulids: &'a [Ulid],
-    pub(crate) task: &'a Task,
+    pub(crate) task: &'a MergeTask,
     /// Whether all members of the cluster can read block format 2. If not, the result must be readable by every release.
     pub(crate) is_format_2: bool,
     /// Maximum size of the rows held in memory.
@@ -258,7 +258,7 @@ async fn encode(
                         if let Some(sums) = &mut sums {
                             for one in std::mem::take(&mut series) {
                                 sums.add(&one);
-                                flamelake_runtime::pause().await;
+                                flamelake_runtime::yield_to_other_tasks().await;
                             }
                             // Write the hourly sums after the last part of the service's rows, or earlier if they exceed their half of the
                             // memory.
@@ -276,7 +276,7 @@ async fn encode(
                 }
             }
             for input in inputs {
-                readers[input.source].forget(input.part);
+                readers[input.source].evict_partition(input.part);
             }
         }
     }
@@ -289,7 +289,7 @@ async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, V
     let mut services: BTreeMap<String, Vec<Input>> = BTreeMap::new();
     for (source, reader) in readers.iter().enumerate() {
         for partition in &reader.meta().partitions {
-            let has_ids = reader.has_ids(partition.part).await;
+            let has_ids = reader.may_have_span_or_trace_ids(partition.part).await;
             let has_ids = has_ids.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
             let sample_bytes = if has_ids { SAMPLE_WITH_IDS_BYTES } else { SAMPLE_BYTES };
             let input = Input { source, part: partition.part, stacks: None, sample_bytes };
@@ -314,7 +314,7 @@ async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<
     let mut table = SymbolTable::new();
     for input in inputs {
         let symbols = symbols_of(input).await?;
-        input.stacks = Some(table.absorb(&*symbols));
+        input.stacks = Some(table.import_stacks(&*symbols));
     }
     Ok(Arc::new(table.snapshot()))
 }

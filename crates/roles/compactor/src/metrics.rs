@@ -1,6 +1,6 @@
 //! The metrics of the compactor.
 
-use flamelake_runtime::metrics::exponential;
+use flamelake_runtime::metrics::exponential_buckets;
 use prometheus::IntCounter;
 
 use crate::merge::MergeCounts;
@@ -23,7 +23,7 @@ flamelake_runtime::metrics! {
         merge_failures_total: IntCounter = "flamelake_compactor_merge_failures_total", "Merges that failed.";
         lost_races_total: IntCounter = "flamelake_compactor_lost_races_total", "Merges discarded because another commit was first.";
         merge_seconds: Histogram = "flamelake_compactor_merge_seconds", "Duration of a merge, including upload and commit.",
-            buckets exponential(0.01, 3.0, 12);
+            buckets exponential_buckets(0.01, 3.0, 12);
         merged_rows_total: IntCounterVec = "flamelake_compactor_merged_rows_total",
             "Rows read by merges (profile, sample), and profiles removed because they were stored twice (duplicate).", &["kind"];
         merged_bytes_total: IntCounterVec = "flamelake_compactor_merged_bytes_total",

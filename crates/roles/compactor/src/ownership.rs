@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use flamelake_model::TenantId;
 
 /// Decides whether this process merges a tenant's blocks.
-pub trait Ownership: Debug + Send + Sync {
+pub trait TenantOwnership: Debug + Send + Sync {
     /// Whether this process is the compactor that is currently responsible for the tenant. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
@@ -39,9 +39,9 @@ pub struct CompactorPosition {
 
 /// The ownership for a single process, which owns all tenants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct OwnsAll;
+pub struct OwnsAllTenants;
 
-impl Ownership for OwnsAll {
+impl TenantOwnership for OwnsAllTenants {
     fn owns(&self, _: &TenantId) -> bool {
         true
     }

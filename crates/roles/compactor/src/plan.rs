@@ -16,7 +16,7 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::writer::PARTITIONS_MAX;
 
 pub(crate) use self::shards::next_change_ns;
-pub use self::shards::plan_shards;
+pub use self::shards::plan_sharded_merges;
 use crate::CompactorConfig;
 
 /// Limits the partitions (the data of one service in one block) that a merge reads: one per this many bytes of the merge's size limit.
@@ -30,7 +30,7 @@ const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Job {
+pub struct BlocksToMerge {
     /// The merge level of the resulting block: 1 for a short window, 2 for a day, 3 for a week.
     pub level: u32,
     /// The source blocks.
@@ -39,10 +39,10 @@ pub struct Job {
 
 /// A merge job, together with how its result is divided into blocks and which compactor runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Task {
+pub struct MergeTask {
     /// The source blocks and the merge level of the result. All sources belong to one shard (a subset of the tenant's services). A task
     /// that only divides a block, by service or by time, may have a single source.
-    pub job: Job,
+    pub job: BlocksToMerge,
     /// The services of the source blocks are divided into `2^split_bits` subsets (shards), and the task writes one block for each. 0 = they
     /// are not divided.
     pub split_bits: u8,
@@ -57,8 +57,8 @@ pub struct Task {
     pub hourly_labels: Option<Vec<String>>,
 }
 
-impl From<Job> for Task {
-    fn from(job: Job) -> Self {
+impl From<BlocksToMerge> for MergeTask {
+    fn from(job: BlocksToMerge) -> Self {
         Self { job, split_bits: 0, cuts: Vec::new(), ends_in_open_day: false, lane: 0, hourly_labels: None }
     }
 }
@@ -113,12 +113,12 @@ impl From<&CompactorConfig> for PlanLimits {
 
 /// Returns merge jobs, no two of which use the same block. Jobs of merge level 1 come before level 2, and older time windows come first.
 /// The result is empty if nothing is left to merge. Blocks in `excluded` are ignored.
-pub fn plan<'a>(
+pub fn plan_merges<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
     limits: &PlanLimits,
     now_ns: i64,
-) -> Vec<Job> {
+) -> Vec<BlocksToMerge> {
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(|block| !excluded.contains(&block.ulid)).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let mut jobs = Vec::new();
@@ -139,7 +139,7 @@ pub fn plan<'a>(
             };
             for group in groups(&candidates, limits).into_iter().filter(|group| group.len() >= blocks_min) {
                 taken.extend(group.iter().copied());
-                jobs.push(Job { level, blocks: group });
+                jobs.push(BlocksToMerge { level, blocks: group });
             }
         }
     }

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::{
-    CatalogError, CatalogState, Commit, CommitOutcome, GraceCondition, GraceProgress, RemovalReason,
+    CatalogError, CatalogState, Commit, CommitOutcome, GracePeriodCondition, GracePeriodProgress, RemovalReason,
 };
 use flamelake_config::{RETENTION_PLAUSIBLE_MIN, format_duration};
 use flamelake_model::{HOUR_MS, TenantId};
-use flamelake_object_storage::FreeSpace;
+use flamelake_object_storage::FreeSpaceLevel;
 use tracing::{info, warn};
 
 use crate::Compactor;
@@ -54,9 +54,10 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<RetentionReport, CatalogError> {
         let retention = self.deps.limits.for_tenant(tenant).total_retention();
-        let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
-        let (due, expiry) =
-            self.find_overdue_blocks(tenant, state, GraceCondition::Expired, retention, self.grace_period()).await?;
+        let is_disk_full = self.deps.bucket.free_space() < FreeSpaceLevel::Enough;
+        let (due, expiry) = self
+            .find_overdue_blocks(tenant, state, GracePeriodCondition::Expired, retention, self.grace_period())
+            .await?;
         let leaving = describe_blocks_to_remove(due.iter().map(|block| &*state.blocks[block]));
         let removed = if is_disk_full { self.evict(tenant, &due).await } else { self.remove(tenant, due).await };
         self.end_removal(tenant, &leaving).await;
@@ -66,7 +67,11 @@ impl Compactor {
 
     /// Returns how long a block stays after it has passed its retention. The grace period is zero if the disk is nearly full.
     pub(crate) fn grace_period(&self) -> Duration {
-        if self.deps.bucket.free_space() < FreeSpace::Enough { Duration::ZERO } else { self.config.retention_grace }
+        if self.deps.bucket.free_space() < FreeSpaceLevel::Enough {
+            Duration::ZERO
+        } else {
+            self.config.retention_grace
+        }
     }
 
     /// Returns the blocks that have been older than `retention` for the whole `grace` period, oldest first. It also notifies the usage
@@ -75,7 +80,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        condition: GraceCondition,
+        condition: GracePeriodCondition,
         retention: Duration,
         grace: Duration,
     ) -> Result<(Vec<Ulid>, RetentionReport), CatalogError> {
@@ -85,11 +90,11 @@ impl Compactor {
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
         let expired =
             |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
-        let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GraceCondition::Expired);
+        let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GracePeriodCondition::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
         let waits =
-            self.deps.catalog.observe_condition(tenant, condition, expired, self.config.retention_grace).await?;
+            self.deps.catalog.advance_grace_periods(tenant, condition, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, &blocks, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);
@@ -117,7 +122,7 @@ impl Compactor {
         if !due.is_empty() {
             warn!(%tenant, blocks = due.len(), "the disk is nearly full: blocks past their retention are destroyed without a grace period");
         }
-        self.deps.catalog.evict(tenant, due).await
+        self.deps.catalog.delete_expired_blocks_now(tenant, due).await
     }
 }
 
@@ -149,7 +154,7 @@ fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
 fn warn_if_sudden(
     tenant: &TenantId,
     blocks: &[&BlockMeta],
-    waits: &BTreeMap<Ulid, GraceProgress>,
+    waits: &BTreeMap<Ulid, GracePeriodProgress>,
     retention: Duration,
     grace: Duration,
 ) -> bool {

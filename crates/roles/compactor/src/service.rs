@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{AdminTargets, DerivedData};
-use flamelake_catalog::{CatalogError, CatalogStore, GraceCondition, Ulid};
+use flamelake_api::roles::{DerivedDataStore, IngestersForDeletes};
+use flamelake_catalog::{CatalogError, CatalogStore, GracePeriodCondition, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, FreeSpace};
+use flamelake_object_storage::{Bucket, FreeSpaceLevel};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
@@ -24,7 +24,7 @@ use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
-use crate::ownership::Ownership;
+use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
 
 /// How often a starting compactor checks whether it can already tell which tenants it is responsible for.
@@ -38,9 +38,9 @@ pub struct CompactorDeps {
     /// The catalogs, which list each tenant's live blocks.
     pub catalog: Arc<CatalogStore>,
     /// Decides which tenants this process works for.
-    pub ownership: Arc<dyn Ownership>,
+    pub ownership: Arc<dyn TenantOwnership>,
     /// The ingesters, which may hold rows that are not in blocks yet. A delete involves all of them.
-    pub ingesters: Arc<dyn AdminTargets>,
+    pub ingesters: Arc<dyn IngestersForDeletes>,
     /// Provides each tenant's retention.
     pub limits: Arc<dyn LimitsSource>,
     /// The source of time.
@@ -63,7 +63,7 @@ pub struct Compactor {
     pub(crate) metrics: Metrics,
     /// Data that is derived from profiles, such as detected problems (findings) and usage counts. Deletes erase its matching parts too, and
     /// it is notified when blocks are removed.
-    pub(crate) derived: Vec<Arc<dyn DerivedData>>,
+    pub(crate) derived: Vec<Arc<dyn DerivedDataStore>>,
     /// Maximum size of the data of all tenants together.
     pub(crate) stored_bytes_max: Option<u64>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
@@ -103,7 +103,7 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn with_derived_data(mut self, data: Arc<dyn DerivedData>) -> Self {
+    pub fn with_derived_data(mut self, data: Arc<dyn DerivedDataStore>) -> Self {
         self.derived.push(data);
         self
     }
@@ -130,7 +130,7 @@ impl Compactor {
         }
         let cleaning = async {
             loop {
-                self.clean_all().await;
+                self.clean_up_all_tenants().await;
                 self.deps.clock.sleep(self.config.cleanup_interval).await;
             }
         };
@@ -143,14 +143,14 @@ impl Compactor {
         };
         let deleting = async {
             loop {
-                self.delete_round(true).await;
+                self.run_delete_round(true).await;
                 let next = self.deps.clock.sleep(self.config.cleanup_interval);
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
                         biased;
                         () = &mut next => break,
-                        () = self.delete_accepted.notified() => self.delete_round(false).await,
+                        () = self.delete_accepted.notified() => self.run_delete_round(false).await,
                     }
                 }
             }
@@ -168,7 +168,7 @@ impl Compactor {
     /// Removes expired blocks and unused files, once for each tenant that this compactor is responsible for. A tenant that fails is retried
     /// in the next round.
     #[boxed]
-    pub async fn clean_all(&self) {
+    pub async fn clean_up_all_tenants(&self) {
         let failures = self.metrics.cleanup_failures_total.get();
         let tenants = match self.owned_tenants().await {
             Ok(tenants) => tenants,
@@ -206,7 +206,7 @@ impl Compactor {
     async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
         // Only the compactor that is responsible for the tenant cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
-            self.deps.catalog.stop_observing(tenant);
+            self.deps.catalog.stop_grace_periods(tenant);
             self.summable.lock().remove(tenant);
             return Ok(());
         }
@@ -223,8 +223,8 @@ impl Compactor {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(%tenant, error = &error as &dyn std::error::Error, "hourly sums cannot be written on the nearly full disk: free some space, or enlarge the disk");
             }
-            let waits = [GraceCondition::Expired, GraceCondition::Summable]
-                .map(|condition| self.deps.catalog.is_observing(tenant, condition));
+            let waits = [GracePeriodCondition::Expired, GracePeriodCondition::Summable]
+                .map(|condition| self.deps.catalog.has_pending_grace_periods(tenant, condition));
             self.agenda.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
@@ -242,8 +242,8 @@ impl Compactor {
     async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogSummary) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
-            || self.deps.catalog.is_observing(tenant, GraceCondition::Unlisted)
-            || self.deps.bucket.free_space() != FreeSpace::Enough
+            || self.deps.catalog.has_pending_grace_periods(tenant, GracePeriodCondition::Unlisted)
+            || self.deps.bucket.free_space() != FreeSpaceLevel::Enough
         {
             return Ok(true);
         }
@@ -269,7 +269,7 @@ impl Compactor {
             self.agenda.set_published(tenant, None);
             self.publish_live_blocks(tenant, before).await;
         }
-        let report = self.deps.catalog.sweep(tenant).await?;
+        let report = self.deps.catalog.sweep_garbage(tenant).await?;
         let state = self.state_at_least(tenant, before.version).await?;
         if state.version != before.version {
             self.record_state(tenant, &state);

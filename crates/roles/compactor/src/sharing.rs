@@ -8,7 +8,7 @@ use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::TenantId;
 
 use crate::Compactor;
-use crate::plan::Task;
+use crate::plan::MergeTask;
 use crate::shared_tenants::TakeoverTimer;
 
 const FOLDER: &str = "shared-merges/";
@@ -43,20 +43,21 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        tasks: &[Task],
+        tasks: &[MergeTask],
     ) -> Result<(), CatalogError> {
         if !self.deps.ownership.owns(tenant) || self.deps.ownership.seat().is_none() {
             return Ok(());
         }
-        let has_shards = |task: &Task| task.split_bits > 0 || !state.blocks[&task.job.blocks[0]].shard.is_whole();
+        let has_shards =
+            |task: &MergeTask| task.split_bits > 0 || !state.blocks[&task.job.blocks[0]].shard.has_all_services();
         let blocks: usize = tasks.iter().map(|task| task.job.blocks.len()).sum();
         let is_large = tasks.iter().any(has_shards) || blocks / BACKLOG_JOBS >= self.config.blocks_per_merge_max.max(2);
         let key = format!("{FOLDER}{tenant}");
         let is_shared = self.shared.contains(tenant);
-        if is_shared && (tasks.is_empty() || !state.is_format_2()) {
+        if is_shared && (tasks.is_empty() || !state.is_format_2_or_later()) {
             self.deps.bucket.delete(&key).await?;
             self.shared.0.lock().remove(tenant);
-        } else if !is_shared && is_large && state.is_format_2() {
+        } else if !is_shared && is_large && state.is_format_2_or_later() {
             self.deps.bucket.put(&key, Bytes::new()).await?;
             self.shared.0.lock().insert(tenant.clone(), None);
         }
@@ -64,7 +65,7 @@ impl Compactor {
     }
 
     /// Returns the first of the tasks that this process should run.
-    pub(crate) fn pick_own_task(&self, tenant: &TenantId, mut tasks: Vec<Task>) -> Option<Task> {
+    pub(crate) fn pick_own_task(&self, tenant: &TenantId, mut tasks: Vec<MergeTask>) -> Option<MergeTask> {
         let mut shared = self.shared.0.lock();
         let (Some(wait), Some(seat)) = (shared.get_mut(tenant), self.deps.ownership.seat()) else {
             return tasks.into_iter().next();

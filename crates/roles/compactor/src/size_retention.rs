@@ -13,7 +13,7 @@ use flamelake_model::TenantId;
 use tracing::{info, warn};
 
 use crate::Compactor;
-use crate::plan::Task;
+use crate::plan::MergeTask;
 use crate::removals::describe_blocks_to_remove;
 use crate::retention::time_past_retention;
 
@@ -135,7 +135,7 @@ impl Compactor {
     async fn destroy_merged_sources(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.deps.catalog.load_without_listing(tenant).await?;
         if !state.removed.is_empty() {
-            self.deps.catalog.destroy_removed(tenant).await?;
+            self.deps.catalog.delete_removed_blocks_now(tenant).await?;
         }
         Ok(state)
     }
@@ -164,7 +164,7 @@ impl Compactor {
         self.begin_removal(tenant, &leaving).await;
         // If a merge has just replaced one of the blocks, the commit removes nothing. That merge has written bytes, so the next size check
         // comes soon.
-        if self.deps.catalog.evict(tenant, &blocks).await? == 0 {
+        if self.deps.catalog.delete_expired_blocks_now(tenant, &blocks).await? == 0 {
             return Ok(());
         }
         self.end_removal(tenant, &leaving).await;
@@ -181,7 +181,7 @@ impl Compactor {
 
     /// Whether the task may run under `compactor.retention-size`. The blocks in its time range may hold at most a tenth of that limit. The
     /// merged block will be destroyed as a whole, so a larger one would take too much newer data with it.
-    pub(crate) fn fits_size_retention(&self, state: &CatalogState, task: &Task) -> bool {
+    pub(crate) fn fits_size_retention(&self, state: &CatalogState, task: &MergeTask) -> bool {
         // Tasks that create hourly sums are always allowed, because they only free space.
         let Some(bytes_max) = self.stored_bytes_max.filter(|_| task.hourly_labels.is_none()) else { return true };
         let sources = || task.job.blocks.iter().filter_map(|block| state.blocks.get(block));

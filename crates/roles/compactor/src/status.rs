@@ -37,7 +37,7 @@ impl Compactor {
 #[derive(Debug)]
 pub struct CompactorRpc(Arc<Compactor>);
 
-/// Creates the gRPC service for `flamelake_rpc::App::grpc`.
+/// Creates the gRPC service for `flamelake_rpc::App::with_grpc_service`.
 pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorRpc> {
     CompactorServiceServer::new(CompactorRpc(compactor))
 }
@@ -45,7 +45,7 @@ pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<Co
 #[tonic::async_trait]
 impl CompactorService for CompactorRpc {
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        peer::accept(request)?;
+        peer::accept_peer_request(request)?;
         let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, excluded } = self.0.status();
         let merge = |merge: MergeStatus| {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;

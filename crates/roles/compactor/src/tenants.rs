@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{InquiryHandler, from_json, to_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, from_json, to_json};
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
@@ -18,7 +18,7 @@ impl Compactor {
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
         let is_owned = |tenant: &TenantId| owned.binary_search(tenant).is_ok();
         for tenant in others.iter().chain(&self.agenda.retain(is_owned)) {
-            self.deps.catalog.stop_observing(tenant);
+            self.deps.catalog.stop_grace_periods(tenant);
         }
         self.excluded.lock().retain(|tenant, _| is_owned(tenant) || self.shared.contains(tenant));
         Ok(owned)
@@ -31,7 +31,7 @@ impl Compactor {
             return Ok(self.record_state(tenant, &*catalog.load(tenant).await?));
         };
         // Other components of this process, such as its ingester, share the catalog cache, so their commits are seen without a request.
-        let cached = catalog.peek(tenant);
+        let cached = catalog.peek_cached_state(tenant);
         if let Some(newer) = cached.as_ref().filter(|cached| cached.version > known.version) {
             return Ok(self.record_state(tenant, newer));
         }
@@ -54,7 +54,7 @@ impl Compactor {
         tenant: &TenantId,
         version: u64,
     ) -> Result<Arc<CatalogState>, CatalogError> {
-        match self.deps.catalog.cached(tenant).filter(|cached| cached.version >= version) {
+        match self.deps.catalog.cached_state(tenant).filter(|cached| cached.version >= version) {
             Some(cached) => Ok(cached),
             None => self.deps.catalog.load_without_listing(tenant).await,
         }
@@ -71,7 +71,7 @@ impl Compactor {
 /// Answers requests for the stored size of each tenant that this compactor is responsible for. The request can restrict the answer to
 /// tenants that have a size limit.
 #[async_trait::async_trait]
-impl InquiryHandler for Compactor {
+impl BroadcastHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let only_limited = from_json::<bool>(request)?;
         let mut sizes = self.agenda.sizes();

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_catalog::{CatalogError, GraceCondition, Ulid};
+use flamelake_catalog::{CatalogError, GracePeriodCondition, Ulid};
 use flamelake_model::TenantId;
 use tracing::info;
 
@@ -15,9 +15,11 @@ impl Compactor {
     /// an expired upload is in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
-        let condition = GraceCondition::ExpiredUpload;
+        let condition = GracePeriodCondition::ExpiredUpload;
         let grace = self.config.retention_grace;
-        if !((is_sweeping && limits.retention_includes_uploads) || self.deps.catalog.is_observing(tenant, condition)) {
+        if !((is_sweeping && limits.retention_includes_uploads)
+            || self.deps.catalog.has_pending_grace_periods(tenant, condition))
+        {
             return Ok(());
         }
         let folder = format!("tenants/{tenant}/adhoc/");
@@ -34,7 +36,7 @@ impl Compactor {
         let waits = self
             .deps
             .catalog
-            .observe_condition(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
+            .advance_grace_periods(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
             .await?;
         expired.retain(|id, _| waits[id].elapsed() >= grace);
         for key in expired.values() {

@@ -14,7 +14,8 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
-    Content, Distributor, DistributorConfig, DistributorDeps, Distributors, PushBatch, PushSeries, read_body, read_otlp,
+    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    decode_ingest_body, decode_otlp_export,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::{gunzip, gzip};
@@ -50,10 +51,10 @@ fn limits() -> Limits {
 fn distributor() -> Arc<Distributor> {
     let deps = DistributorDeps {
         source_maps: None,
-        clock: FakeClock::default().shared(),
+        clock: FakeClock::default().to_shared_clock(),
         limits: Arc::new(Arc::new(limits())),
         ingester: Arc::new(NullIngester),
-        distributors: Distributors::alone(),
+        distributors: DistributorCount::single(),
         registry: prometheus::Registry::new(),
     };
     Distributor::new(DistributorConfig::default(), deps)
@@ -130,7 +131,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
 type Read = Box<dyn Fn() -> Vec<PushSeries>>;
 
 fn by_ingest(query: &'static str, body: Bytes) -> Read {
-    Box::new(move || read_body(query, "", &body, &limits(), 1).expect("the benchmark's body is valid"))
+    Box::new(move || decode_ingest_body(query, "", &body, &limits(), 1).expect("the benchmark's body is valid"))
 }
 
 fn contents() -> Vec<(&'static str, &'static str, Read)> {
@@ -149,8 +150,9 @@ fn contents() -> Vec<(&'static str, &'static str, Read)> {
         contents.extend(body.map(|body| (name, "jfr", by_ingest("name=a&format=jfr", body.into()))));
     }
     let body = shared_file("formats bench", "corpus/otlp/otel-ebpf-profile.pb.bin").map(Bytes::from);
-    let otlp =
-        |body: Bytes| -> Read { Box::new(move || read_otlp(body.clone(), 1).expect("the benchmark's body is valid")) };
+    let otlp = |body: Bytes| -> Read {
+        Box::new(move || decode_otlp_export(body.clone(), 1).expect("the benchmark's body is valid"))
+    };
     contents.extend(body.map(|body| ("otlp-ebpf", "otlp", otlp(body))));
     contents
 }
@@ -160,7 +162,7 @@ fn packed(mut series: Vec<PushSeries>) -> Vec<PushSeries> {
     for profile in series.iter_mut().flat_map(|series| &mut series.profiles) {
         let pprof = std::mem::take(&mut profile.content).into_pprof();
         let plain = if pprof.starts_with(&[0x1f, 0x8b]) { gunzip(&pprof) } else { pprof.to_vec() };
-        profile.content = Content::Pprof(gzip(&plain, 6).into());
+        profile.content = ProfileContent::Pprof(gzip(&plain, 6).into());
     }
     series
 }

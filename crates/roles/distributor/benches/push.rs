@@ -8,7 +8,8 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
-    Content, Distributor, DistributorConfig, DistributorDeps, Distributors, PushBatch, PushSeries, RawProfile,
+    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    UnvalidatedProfile,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::gunzip;
@@ -33,18 +34,19 @@ fn distributor() -> Arc<Distributor> {
     };
     let deps = DistributorDeps {
         source_maps: None,
-        clock: FakeClock::default().shared(),
+        clock: FakeClock::default().to_shared_clock(),
         limits: Arc::new(Arc::new(limits)),
         ingester: Arc::new(NullIngester),
-        distributors: Distributors::alone(),
+        distributors: DistributorCount::single(),
         registry: prometheus::Registry::new(),
     };
     Distributor::new(DistributorConfig::default(), deps)
 }
 
 fn profile(file: &str) -> Vec<u8> {
-    let made_up =
-        || ProfileBuilder::cpu().folded(&(0..500).map(|n| format!("main;a{n};b 1\n")).collect::<String>()).gzip();
+    let made_up = || {
+        ProfileBuilder::cpu().folded_stacks(&(0..500).map(|n| format!("main;a{n};b 1\n")).collect::<String>()).gzip()
+    };
     shared_file(file, &format!("corpus/pprof/{file}.pb.gz")).unwrap_or_else(made_up)
 }
 
@@ -57,7 +59,7 @@ fn push(c: &mut Criterion) {
         let labels = [("__name__", "process_cpu"), ("service_name", "bench"), ("pod", "p")];
         let series = PushSeries {
             labels: labels.map(|(n, v)| (n.to_owned(), v.to_owned())).to_vec(),
-            profiles: vec![RawProfile { content: Content::Pprof(pprof.into()), id: String::new() }],
+            profiles: vec![UnvalidatedProfile { content: ProfileContent::Pprof(pprof.into()), id: String::new() }],
         };
         let distributor = distributor();
         let tenant = TenantId::anonymous();

@@ -17,7 +17,7 @@ use flamelake_wire::pushes::LabelCount;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cardinality::CardinalitySample;
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::label_values::{LabelValues, ValueSample};
 use crate::labels;
 use crate::per_tenant::PerTenant;
@@ -240,8 +240,8 @@ impl SeriesSet {
             })
         };
         let services = self.services.count_new(profile.services.iter().copied());
-        check(Reason::ServiceLimit, &self.services, services, limits.services_max).or_else(|| {
-            check(Reason::SeriesLimit, &self.series, self.series.count_new(profile.hashes()), limits.series_max)
+        check(DiscardReason::ServiceLimit, &self.services, services, limits.services_max).or_else(|| {
+            check(DiscardReason::SeriesLimit, &self.series, self.series.count_new(profile.hashes()), limits.series_max)
         })
     }
 
@@ -254,7 +254,7 @@ impl SeriesSet {
 /// A limit that a profile would exceed.
 #[derive(Clone, Copy, Debug)]
 struct ExceededLimit {
-    reason: Reason,
+    reason: DiscardReason,
     active: usize,
     new: usize,
     max: usize,
@@ -264,7 +264,7 @@ impl ExceededLimit {
     fn into_error(self, largest: Option<LabelCount>) -> PushError {
         let Self { reason, active, new, max } = self;
         let (what, key, advice) = match reason {
-            Reason::ServiceLimit => ("services", "max_services_per_tenant", "keep ids out of service_name"),
+            DiscardReason::ServiceLimit => ("services", "max_services_per_tenant", "keep ids out of service_name"),
             _ => ("series", "max_global_series_per_tenant", "give labels fewer values"),
         };
         let cause = largest.map_or_else(String::new, |LabelCount { name, values, is_estimate }| {

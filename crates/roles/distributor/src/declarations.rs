@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 
 use flamelake_formats::PushSeries;
-use flamelake_model::{TenantId, is_state, label_name};
+use flamelake_model::{TenantId, is_snapshot_type, label_name};
 
-use crate::error::Reason;
+use crate::error::DiscardReason;
 use crate::metrics::Metrics;
 use crate::refusals::DiscardReport;
 
@@ -26,7 +26,7 @@ const CUMULATIVE: &str = "the profile declares cumulative values, but the server
 /// memory in use. The value lists the types that the client declares as states and that the server does not already treat as states.
 /// Returns `None` if the list is empty, so that the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
-    let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
+    let is_known = |kind: &&String| is_snapshot_type(&format!("{name}:{kind}"));
     // A client may declare that all values of a profile are states (levels that are averaged over time). If the profile has known states,
     // only those count. In a Go heap profile, that is the memory in use, but not the allocations.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
@@ -41,7 +41,8 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
     let cumulative = series.iter().filter(|series| is_cumulative(series));
     let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
     for service in &services {
-        let note = DiscardReport { reason: Reason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
+        let note =
+            DiscardReport { reason: DiscardReason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
         metrics.record_discarded(tenant, note);
     }
     (!services.is_empty()).then_some(CUMULATIVE)

@@ -6,7 +6,7 @@ use flamelake_pprof::{DecodeError, RejectReason};
 /// Why a profile or a part of it was discarded. It is the value of the metric label `reason`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reason {
+pub enum DiscardReason {
     /// The series has no labels, or no service name.
     MissingLabels,
     /// The series has more labels than allowed.
@@ -60,7 +60,7 @@ pub enum Reason {
     StoredBytesLimit,
 }
 
-impl Reason {
+impl DiscardReason {
     /// Returns the value of the metric label `reason`.
     pub fn name(self) -> &'static str {
         match self {
@@ -137,7 +137,7 @@ impl Reason {
     }
 }
 
-impl From<RejectReason> for Reason {
+impl From<RejectReason> for DiscardReason {
     fn from(reason: RejectReason) -> Self {
         match reason {
             RejectReason::MalformedProfile => Self::MalformedProfile,
@@ -156,7 +156,7 @@ pub enum PushError {
     #[error("{message}")]
     Rejected {
         /// The reason under which the refusal is counted in the metrics.
-        reason: Reason,
+        reason: DiscardReason,
         /// The explanation for the client.
         message: String,
     },
@@ -170,7 +170,7 @@ pub enum PushError {
 
 impl PushError {
     /// The reason under which the error is counted, or `None` if the profile itself is not the cause.
-    pub fn reason(&self) -> Option<Reason> {
+    pub fn reason(&self) -> Option<DiscardReason> {
         match self {
             Self::Rejected { reason, .. } => Some(*reason),
             Self::NoProfiles | Self::Storage(_) => None,
@@ -182,7 +182,9 @@ impl PushError {
     pub(crate) fn is_transient(&self) -> bool {
         use ErrorCode::{Aborted, Canceled, DeadlineExceeded, ResourceExhausted, Unavailable};
         match self {
-            Self::Rejected { reason, .. } => matches!(reason, Reason::RateLimited | Reason::InflightBytes),
+            Self::Rejected { reason, .. } => {
+                matches!(reason, DiscardReason::RateLimited | DiscardReason::InflightBytes)
+            }
             Self::NoProfiles => false,
             Self::Storage(error) => {
                 matches!(error.code, ResourceExhausted | Unavailable | DeadlineExceeded | Aborted | Canceled)

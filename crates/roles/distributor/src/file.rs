@@ -1,8 +1,10 @@
 //! Decodes a profile file of any format into series. OTLP files use the same decoder as OTLP requests.
 
 use bytes::Bytes;
-use flamelake_formats::otlp::RawExport;
-use flamelake_formats::{Content, DecodeLimits, DecodedBody, Format, FormatError, PushSeries, RequestParams, decode};
+use flamelake_formats::otlp::UndecodedExportRequest;
+use flamelake_formats::{
+    DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, ProfileContent, PushSeries, decode,
+};
 use flamelake_model::label_name;
 use flamelake_pprof::{FieldValue, append_field};
 use prost::Message as _;
@@ -16,11 +18,11 @@ const TIME_NANOS: u32 = 9;
 ///
 /// # Errors
 /// The file is malformed, has an unknown format, or exceeds a limit.
-pub fn read_file(
+pub fn decode_profile_file(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let (plain, is_json) = match decode(body, content_type, stated, source, limits) {
@@ -28,10 +30,10 @@ pub fn read_file(
         other => return other,
     };
     let not_otlp = |error: String| FormatError::Malformed(format!("invalid OTLP profiles: {error}"));
-    let request: RawExport = if is_json {
+    let request: UndecodedExportRequest = if is_json {
         serde_json::from_slice(&plain).map_err(|error| not_otlp(error.to_string()))?
     } else {
-        RawExport::decode(plain).map_err(|error| not_otlp(error.to_string()))?
+        UndecodedExportRequest::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
     let batch =
         otlp::decode_batch(&request, false, source.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
@@ -40,7 +42,7 @@ pub fn read_file(
 }
 
 /// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.
-fn apply_request_params(mut series: PushSeries, source: &RequestParams) -> PushSeries {
+fn apply_request_params(mut series: PushSeries, source: &IngestQueryParams) -> PushSeries {
     let mut set = |name: &str, value: &str| {
         series.labels.retain(|(other, _)| other != name);
         series.labels.push((name.to_owned(), value.to_owned()));
@@ -53,7 +55,7 @@ fn apply_request_params(mut series: PushSeries, source: &RequestParams) -> PushS
         let mut pprof = std::mem::take(&mut profile.content).into_pprof().to_vec();
         // In protobuf, the last occurrence of a field wins, so appending overrides the time.
         append_field(&mut pprof, TIME_NANOS, FieldValue::Int(source.from_ns as u64));
-        profile.content = Content::Pprof(pprof.into());
+        profile.content = ProfileContent::Pprof(pprof.into());
     }
     series
 }

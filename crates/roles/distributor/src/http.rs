@@ -13,7 +13,7 @@ use axum::routing::any;
 use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
-use flamelake_formats::{DecodedBody, Format, FormatError, PushSeries, RequestParams};
+use flamelake_formats::{DecodedBody, Format, FormatError, IngestQueryParams, PushSeries};
 use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::content_encoding::{self, EncodingError};
 use flamelake_rpc::{HttpError, RpcError, Tenancy};
@@ -23,14 +23,14 @@ use http_body_util::BodyExt as _;
 
 use crate::Distributor;
 use crate::declarations::{ALL_TYPES, report_cumulative};
-use crate::error::Reason;
-use crate::file::read_file;
+use crate::error::DiscardReason;
+use crate::file::decode_profile_file;
 use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 
 /// The routes of `/ingest` for the public port.
-pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
+pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
     let handler = any(move |request: Request| {
         let distributor = Arc::clone(&distributor);
         async move {
@@ -57,7 +57,7 @@ fn answer(response: IngestResponse) -> Response {
 /// A refused request, with its HTTP status and the reason under which it is counted.
 struct Rejection {
     status: StatusCode,
-    reason: Reason,
+    reason: DiscardReason,
     message: String,
     bytes: u64,
     /// The service name, or empty if it is not known yet.
@@ -68,7 +68,7 @@ impl Distributor {
     async fn ingest(&self, tenancy: Tenancy, request: Request) -> Result<IngestResponse, HttpError> {
         let (parts, body) = request.into_parts();
         let tenants = tenancy.tenants(&parts.headers)?;
-        let tenant = tenants.single()?;
+        let tenant = tenants.single_for_write()?;
         if parts.method != Method::POST {
             return Err(HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "send profiles with POST"));
         }
@@ -88,7 +88,7 @@ impl Distributor {
                     tenant,
                     Rejection {
                         status: StatusCode::BAD_REQUEST,
-                        reason: Reason::InvalidLabels,
+                        reason: DiscardReason::InvalidLabels,
                         message,
                         bytes,
                         service: String::new(),
@@ -104,8 +104,8 @@ impl Distributor {
             // The label `__delta__` was needed only for the warning above. Remove it, so that it does not count against the limit on
             // labels.
             one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
-            if is_average && one.label(label_name::STATES).is_empty() {
-                one.labels.push((label_name::STATES.to_owned(), ALL_TYPES.to_owned()));
+            if is_average && one.label(label_name::SNAPSHOT_SAMPLE_TYPES).is_empty() {
+                one.labels.push((label_name::SNAPSHOT_SAMPLE_TYPES.to_owned(), ALL_TYPES.to_owned()));
             }
         }
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
@@ -117,7 +117,7 @@ impl Distributor {
             _ => HttpError::from(error),
         })?;
         for message in &skipped {
-            let reason = Reason::PartlyLeftOut;
+            let reason = DiscardReason::PartlyLeftOut;
             // If part of the body was stored, the size of the skipped rest is unknown, so count 0 bytes. If nothing was stored, count the
             // whole body.
             let bytes = if stored == 0 { bytes } else { 0 };
@@ -130,7 +130,7 @@ impl Distributor {
     async fn decode_body(
         &self,
         tenant: &TenantId,
-        source: RequestParams,
+        source: IngestQueryParams,
         format: Option<Format>,
         content_type: &str,
         body: Bytes,
@@ -140,7 +140,7 @@ impl Distributor {
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text =
                 "the server is already processing too much profile data (distributor.inflight-bytes-max); try again";
-            let reason = Reason::InflightBytes;
+            let reason = DiscardReason::InflightBytes;
             let service = source.service();
             self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
@@ -149,7 +149,7 @@ impl Distributor {
         let is_stacks_only = is_stacks_only(format, content_type);
         let content_type = content_type.to_owned();
         let limits = decode_limits(limits);
-        let work = move || read_file(&body, &content_type, format, &source, limits);
+        let work = move || decode_profile_file(&body, &content_type, format, &source, limits);
         self.workers.decode(tenant, bytes, work).await?.map_err(|refused| {
             let status = match &refused {
                 FormatError::UnknownType(_) | FormatError::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
@@ -175,7 +175,7 @@ impl Distributor {
         let too_large = |bytes: u64| {
             let message = format!("the request body is larger than {max} bytes (ingestion_body_limit_mb)");
             let status = StatusCode::PAYLOAD_TOO_LARGE;
-            let reason = Reason::BodySizeLimitExceeded;
+            let reason = DiscardReason::BodySizeLimitExceeded;
             self.reject(tenant, Rejection { status, reason, message, bytes, service: service.to_owned() })
         };
         let declared = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
@@ -216,11 +216,11 @@ impl Distributor {
         let bytes = body.len() as u64;
         let max = decode_limits(limits).body_bytes_max;
         let headers = headers.clone();
-        let work = move || content_encoding::unpack(&headers, body, max);
+        let work = move || content_encoding::decompress_body(&headers, body, max);
         self.workers.decode(tenant, bytes, work).await?.map_err(|error| {
             let reason = match &error {
-                EncodingError::TooLarge(_) => Reason::BodySizeLimitExceeded,
-                _ => Reason::MalformedProfile,
+                EncodingError::TooLarge(_) => DiscardReason::BodySizeLimitExceeded,
+                _ => DiscardReason::MalformedProfile,
             };
             let status = error.status();
             let message = error.to_string();
@@ -265,7 +265,7 @@ fn content_type(headers: &HeaderMap) -> &str {
 ///
 /// # Errors
 /// A message that describes why the query string or the body is invalid.
-pub fn read_body(
+pub fn decode_ingest_body(
     query: &str,
     content_type: &str,
     body: &Bytes,
@@ -273,6 +273,6 @@ pub fn read_body(
     now_ns: i64,
 ) -> Result<Vec<PushSeries>, String> {
     let (source, format) = query::parse(query, content_type, now_ns)?;
-    let decoded = read_file(body, content_type, format, &source, decode_limits(limits));
+    let decoded = decode_profile_file(body, content_type, format, &source, decode_limits(limits));
     decoded.map(|decoded| decoded.series).map_err(|refused| refused.to_string())
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use flamelake_model::empty_profile::is_marker;
+use flamelake_model::empty_profile::is_hidden_label;
 use flamelake_wire::pushes::LabelCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -83,7 +83,7 @@ impl LabelValues {
     pub(crate) fn insert(&mut self, name: &str, value: &str) {
         if let Some(values) = self.0.get_mut(name) {
             values.insert(value);
-        } else if self.0.len() < NAMES_MAX && !is_marker(name) {
+        } else if self.0.len() < NAMES_MAX && !is_hidden_label(name) {
             self.0.entry(name.to_owned()).or_default().insert(value);
         }
     }
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn names_are_bounded_and_markers_stay_hidden() {
         let mut labels = LabelValues::default();
-        labels.insert(flamelake_model::label_name::STATES, "space");
+        labels.insert(flamelake_model::label_name::SNAPSHOT_SAMPLE_TYPES, "space");
         assert_eq!(labels.samples().count(), 0);
         (0..2 * NAMES_MAX).for_each(|name| labels.insert(&name.to_string(), "value"));
         assert_eq!(labels.samples().count(), NAMES_MAX);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_model::label_name;
 
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 
 /// Labels sorted by name. A name may still occur with several values, which [`check`] refuses.
 pub(crate) type LabelPairs = Vec<(String, String)>;
@@ -103,7 +103,7 @@ pub(crate) fn sanitize(labels: &mut LabelPairs) -> Result<usize, PushError> {
         |name: &str| name.bytes().enumerate().all(|(at, byte)| is_start(byte) || (at > 0 && byte.is_ascii_digit()));
     if let Some((name, _)) = labels.iter().find(|(name, _)| !is_valid(name)) {
         let text = format!("invalid labels '{}' with error: invalid label name '{name}'", show(labels));
-        refuse(Reason::InvalidLabels, text)?;
+        refuse(DiscardReason::InvalidLabels, text)?;
     }
     let mut changed = 0;
     for (name, _) in labels.iter_mut().filter(|(name, _)| name.contains('.')) {
@@ -159,20 +159,23 @@ pub(crate) fn drop_descriptive(labels: &mut LabelPairs, names_max: usize) -> usi
 /// Checks sorted labels against the rules of docs/compatibility/ingest.md#label-rules.
 pub(crate) fn check(labels: &[(String, String)], limits: LabelLimits) -> Result<(), PushError> {
     if labels.is_empty() {
-        return refuse(Reason::MissingLabels, "error at least one label pair is required per profile".to_owned());
+        return refuse(
+            DiscardReason::MissingLabels,
+            "error at least one label pair is required per profile".to_owned(),
+        );
     }
     if labels.len() > limits.names_max {
         let text =
             format!("profile series '{}' has {} label names; limit {}", show(labels), labels.len(), limits.names_max);
-        return refuse(Reason::MaxLabelNamesPerSeries, text);
+        return refuse(DiscardReason::MaxLabelNamesPerSeries, text);
     }
     if get(labels, label_name::NAME).is_empty() {
         let text = format!("invalid labels '{}' with error: invalid metric name", show(labels));
-        return refuse(Reason::InvalidLabels, text);
+        return refuse(DiscardReason::InvalidLabels, text);
     }
     if get(labels, label_name::SERVICE_NAME).is_empty() {
         let text = format!("invalid labels '{}' with error: service name is not provided", show(labels));
-        return refuse(Reason::MissingLabels, text);
+        return refuse(DiscardReason::MissingLabels, text);
     }
     let mut previous = None;
     for (name, value) in labels {
@@ -191,24 +194,24 @@ fn check_one(
 ) -> Result<(), PushError> {
     if name.len() > limits.name_bytes_max {
         let text = format!("profile with labels '{}' has label name too long: '{name}'", show(all));
-        return refuse(Reason::LabelNameTooLong, text);
+        return refuse(DiscardReason::LabelNameTooLong, text);
     }
     if value.len() > limits.value_bytes_max {
         let text = format!("profile with labels '{}' has label value too long: '{value}'", show(all));
-        return refuse(Reason::LabelValueTooLong, text);
+        return refuse(DiscardReason::LabelValueTooLong, text);
     }
     if name.is_empty() {
         let text = format!("invalid labels '{}' with error: invalid label name '{name}'", show(all));
-        return refuse(Reason::InvalidLabels, text);
+        return refuse(DiscardReason::InvalidLabels, text);
     }
     if previous == Some(name) {
         let text = format!("profile with labels '{}' has duplicate label name: '{name}'", show(all));
-        return refuse(Reason::DuplicateLabelNames, text);
+        return refuse(DiscardReason::DuplicateLabelNames, text);
     }
     Ok(())
 }
 
-fn refuse(reason: Reason, message: String) -> Result<(), PushError> {
+fn refuse(reason: DiscardReason, message: String) -> Result<(), PushError> {
     Err(PushError::Rejected { reason, message: shorten(message) })
 }
 

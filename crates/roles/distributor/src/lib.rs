@@ -43,12 +43,12 @@ mod error;
 
 pub use batch::PushBatch;
 pub use config::DistributorConfig;
-pub use distributors::Distributors;
-pub use error::{PushError, Reason};
-pub use file::read_file;
-pub use flamelake_formats::{Content, PushSeries, RawProfile};
-pub use http::{read_body, routes};
+pub use distributors::DistributorCount;
+pub use error::{DiscardReason, PushError};
+pub use file::decode_profile_file;
+pub use flamelake_formats::{ProfileContent, PushSeries, UnvalidatedProfile};
+pub use http::{decode_ingest_body, ingest_routes};
 pub use reports::report_routes;
 pub use route::{RouteDeps, RoutedIngesters};
-pub use rpc::{read_otlp, register};
+pub use rpc::{decode_otlp_export, register_push_methods};
 pub use service::{Distributor, DistributorDeps};

@@ -12,7 +12,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntCounterVec, Registry};
 
 use crate::costs::Costs;
-use crate::error::Reason;
+use crate::error::DiscardReason;
 use crate::refusals::{DiscardReport, Refusals};
 
 /// Maximum number of usage groups (named sets of profiles whose bytes are counted separately) that get their own counters, over all
@@ -153,7 +153,7 @@ impl Metrics {
     /// service names.
     fn drop_ended_lives(&self) {
         let mut known = self.tenants.write();
-        let ended = known.extract_if(|tenant, life| *life != self.refusals.lives.number(tenant));
+        let ended = known.extract_if(|tenant, life| *life != self.refusals.lives.current_life_number(tenant));
         let ended: HashSet<String> = ended.map(|(tenant, _)| tenant.to_string()).collect();
         if ended.is_empty() {
             return;
@@ -173,7 +173,7 @@ impl Metrics {
     /// Returns the value of the metric label `tenant`. Without authentication, clients can invent any number of tenants, so tenants beyond
     /// the limit share one value.
     fn label<'a>(&self, tenant: &'a TenantId) -> &'a str {
-        let life = self.refusals.lives.number(tenant);
+        let life = self.refusals.lives.current_life_number(tenant);
         let known = self.tenants.read();
         let counted = known.get(tenant).copied();
         let is_full = known.len() >= self.tenants_max;
@@ -209,7 +209,13 @@ impl Metrics {
     }
 
     /// Counts the bytes of a refused profile for each of its usage groups (the named sets of profiles to which it belongs).
-    pub(crate) fn record_usage_discarded(&self, tenant: &TenantId, groups: &[UsageGroup], reason: Reason, bytes: u64) {
+    pub(crate) fn record_usage_discarded(
+        &self,
+        tenant: &TenantId,
+        groups: &[UsageGroup],
+        reason: DiscardReason,
+        bytes: u64,
+    ) {
         self.each_group(tenant, groups, |group| {
             let labels = [self.label(tenant), group, reason.name()];
             self.counters.usage_group_discarded_bytes.with_label_values(&labels).inc_by(bytes);

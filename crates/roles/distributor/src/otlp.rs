@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use flamelake_formats::DecodedBody;
-use flamelake_formats::otlp::{MemoryBudget, RawExport, decode};
+use flamelake_formats::otlp::{MemoryBudget, UndecodedExportRequest, decode};
 use flamelake_model::StatusError;
 use flamelake_rpc::{RequestMemory, metered};
 use http::HeaderMap;
@@ -18,16 +18,20 @@ struct RequestBudget(RequestMemory);
 
 impl MemoryBudget for RequestBudget {
     fn decode<M: prost::Message + Default>(&self, bytes: Bytes) -> Result<M, String> {
-        metered::decode(bytes, &self.0).map_err(|error| error.message)
+        metered::decode_within_memory_limit(bytes, &self.0).map_err(|error| error.message)
     }
 
     fn take(&self, bytes: usize) -> Result<(), String> {
-        self.0.take(bytes).map_err(|error| error.message)
+        self.0.reserve_bytes(bytes).map_err(|error| error.message)
     }
 }
 
 /// Decodes all profiles of an OTLP export request, and counts their memory against the current request's limit.
-pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
+pub(crate) fn decode_batch(
+    raw: &UndecodedExportRequest,
+    is_newest: bool,
+    now_ns: i64,
+) -> Result<DecodedBody, StatusError> {
     decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flamelake_model::usage_group::UsageGroup;
 
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::metrics::Metrics;
 use crate::refusals::{self, DiscardReport};
 use crate::request::Request;
@@ -24,14 +24,14 @@ pub(crate) enum NotStored {
 /// Data that is dropped although the push succeeds.
 #[derive(Debug)]
 pub(crate) struct DroppedData {
-    reason: Reason,
+    reason: DiscardReason,
     /// The number of profiles to count as discarded. It is 1 for each dropped series, and 0 if only a part of a series was dropped.
     profiles: u64,
     message: Cow<'static, str>,
 }
 
 impl DroppedData {
-    pub(crate) fn new(reason: Reason, profiles: u64, message: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn new(reason: DiscardReason, profiles: u64, message: impl Into<Cow<'static, str>>) -> Self {
         Self { reason, profiles, message: message.into() }
     }
 }
@@ -89,7 +89,7 @@ impl ProfileStats {
             }
             Err(NotStored::Dropped(all)) => (all.reason, all.profiles, &*all.message),
             // The profiles of an oversized request are counted once, for the whole request.
-            Err(NotStored::Refused(PushError::Rejected { reason: Reason::BodySizeLimitExceeded, .. })) => return,
+            Err(NotStored::Refused(PushError::Rejected { reason: DiscardReason::BodySizeLimitExceeded, .. })) => return,
             Err(NotStored::Refused(PushError::Rejected { reason, message })) => (*reason, 1, &**message),
             Err(NotStored::Empty | NotStored::Refused(_)) => return,
         };
@@ -105,8 +105,8 @@ impl ProfileStats {
 /// Whether a discard is counted for the profile's usage groups (named sets of profiles with their own counters). A refusal by the rate
 /// limit is not, because that limit applies to the whole tenant. Nor are profiles that relabelling drops or that have no positive value,
 /// because they are not considered a loss.
-fn counts_for_usage_groups(reason: Reason) -> bool {
-    !matches!(reason, Reason::RateLimited | Reason::DroppedByRelabelRules | Reason::NegativeValues)
+fn counts_for_usage_groups(reason: DiscardReason) -> bool {
+    !matches!(reason, DiscardReason::RateLimited | DiscardReason::DroppedByRelabelRules | DiscardReason::NegativeValues)
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
         let tenant = TenantId::anonymous();
         let metrics = Metrics::register(
             &registry,
-            Refusals::new(FakeClock::default().shared(), flamelake_model::TenantLives::default()),
+            Refusals::new(FakeClock::default().to_shared_clock(), flamelake_model::TenantLives::default()),
             10,
         );
         let groups = UsageGroups::from_text("{all: '{}'}").unwrap();
@@ -169,15 +169,15 @@ mod tests {
             "discarded_profiles malformed_profile 1",
             "usage_group_discarded_bytes malformed_profile 10",
         ];
-        check(false, Vec::new(), refused(Reason::MalformedProfile), &malformed);
+        check(false, Vec::new(), refused(DiscardReason::MalformedProfile), &malformed);
         let too_fast = ["discarded_bytes rate_limited 10", "discarded_profiles rate_limited 1"];
-        check(true, Vec::new(), refused(Reason::RateLimited), &[&too_fast[..], &RECEIVED].concat());
-        check(false, Vec::new(), refused(Reason::BodySizeLimitExceeded), &[]);
+        check(true, Vec::new(), refused(DiscardReason::RateLimited), &[&too_fast[..], &RECEIVED].concat());
+        check(false, Vec::new(), refused(DiscardReason::BodySizeLimitExceeded), &[]);
     }
 
     #[test]
     fn parts_have_no_bytes() {
-        let part = || DroppedData::new(Reason::DroppedByRelabelRules, 2, "part");
+        let part = || DroppedData::new(DiscardReason::DroppedByRelabelRules, 2, "part");
         let dropped = "discarded_profiles dropped_by_relabel_rules 2";
         let samples = "distributor_received_samples 3";
         check(true, vec![part()], Ok(3), &[&[dropped], &RECEIVED[..], &[samples]].concat());

@@ -30,14 +30,14 @@ impl<T> PerTenant<T> {
 
     /// Returns the state of a tenant, if it has any.
     pub(crate) fn get(&self, tenant: &TenantId) -> Option<Arc<Mutex<T>>> {
-        let life = self.lives.number(tenant);
+        let life = self.lives.current_life_number(tenant);
         self.shard(tenant).read().get(tenant).filter(|(own, _)| *own == life).map(|(_, state)| Arc::clone(state))
     }
 
     /// Returns the state of a tenant, which `create` makes on first use.
     pub(crate) fn get_or_create(&self, tenant: &TenantId, create: impl FnOnce() -> T) -> Arc<Mutex<T>> {
         self.get(tenant).unwrap_or_else(|| {
-            let life = self.lives.number(tenant);
+            let life = self.lives.current_life_number(tenant);
             let mut shard = self.shard(tenant).write();
             if shard.get(tenant).is_some_and(|(own, _)| *own != life) {
                 shard.remove(tenant);

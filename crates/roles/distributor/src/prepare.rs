@@ -14,17 +14,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_api::roles::{AppendFrame, SourceMapLookup};
 use flamelake_config::format_duration;
-use flamelake_formats::Content;
+use flamelake_formats::ProfileContent;
 use flamelake_model::source_map::ScriptFrame;
 use flamelake_model::{ProfileId, label_name};
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{DecodeError, Decoder, Language, Split, sanitise_type_part};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::{DecodeError, Language, ProfileDecoder, SamplesByLabels, sanitise_type_part};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
 use crate::active_series::{ActiveSeries, Admission, ProfileSeries, THREAD_ROOM_PERCENT};
 use crate::declarations::{ALL_TYPES, declared_states};
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::labels;
 use crate::metrics::Metrics;
 use crate::outcome::{DroppedData, NotStored, ProfileStats};
@@ -50,7 +50,7 @@ pub(crate) struct PreparedProfile {
 #[derive(Debug)]
 pub(crate) struct Preparer {
     /// A pool of decoders, so that their buffers are reused. It never has more entries than there are threads.
-    decoders: Mutex<Vec<Decoder>>,
+    decoders: Mutex<Vec<ProfileDecoder>>,
     limiter: RateLimiter,
     series: Arc<ActiveSeries>,
     clock: SharedClock,
@@ -121,7 +121,7 @@ pub(crate) enum PrepareProgress {
 /// A profile that has been decoded and checked, but not yet converted into the internal encoding for ingesters.
 pub(crate) struct DecodedProfile {
     job: ProfileJob,
-    decoder: Decoder,
+    decoder: ProfileDecoder,
     tally: ProfileStats,
     admitted: Result<AdmittedProfile, NotStored>,
     took: Duration,
@@ -131,7 +131,7 @@ impl DecodedProfile {
     /// Replaces the stack frames of bundled JavaScript with the original ones that were found in source maps.
     pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookup) {
         self.decoder.replace_script_frames(&originals.frames);
-        let note = |problem| DroppedData::new(Reason::SourceMapUnused, 0, problem);
+        let note = |problem| DroppedData::new(DiscardReason::SourceMapUnused, 0, problem);
         self.tally.dropped_parts.extend(originals.problem.map(note));
     }
 }
@@ -148,13 +148,13 @@ struct Pipeline<'a> {
     tools: &'a Preparer,
     request: &'a Request,
     job: &'a ProfileJob,
-    decoder: &'a mut Decoder,
+    decoder: &'a mut ProfileDecoder,
     tally: ProfileStats,
 }
 
 impl Pipeline<'_> {
     /// The first half of the steps: decodes the profile, and checks whether it may be stored.
-    fn admit(&mut self, content: Content) -> Result<AdmittedProfile, NotStored> {
+    fn admit(&mut self, content: ProfileContent) -> Result<AdmittedProfile, NotStored> {
         // Compute these two values first. They describe the content as the client sent it, and the step that decompresses the profile
         // consumes that content.
         let hash = self.request.usage.hash(&content);
@@ -196,12 +196,12 @@ impl Pipeline<'_> {
     }
 
     /// Decompresses and scans the profile. Returns the time that it declares.
-    fn unpack(&mut self, content: Content) -> Result<i64, NotStored> {
+    fn unpack(&mut self, content: ProfileContent) -> Result<i64, NotStored> {
         let bytes_max = self.request.limits.profile_bytes_max();
-        self.tally.bytes = content.bytes();
+        self.tally.bytes = content.size_bytes();
         let stats = match content {
-            Content::Pprof(pprof) => self.decoder.decode(&pprof, bytes_max),
-            Content::Tables(tables) => self.decoder.take(*tables, bytes_max),
+            ProfileContent::Pprof(pprof) => self.decoder.decode(&pprof, bytes_max),
+            ProfileContent::Tables(tables) => self.decoder.load_tables(*tables, bytes_max),
         };
         let stats = stats.inspect_err(|error| {
             if matches!(error, DecodeError::TooLarge { .. }) {
@@ -242,7 +242,7 @@ impl Pipeline<'_> {
         let size = format_binary_size(bytes as f64);
         let message =
             format!("push rate limit ({limit}) exceeded while adding {size}: send less, or raise ingestion_rate_mb");
-        Err(PushError::Rejected { reason: Reason::RateLimited, message }.into())
+        Err(PushError::Rejected { reason: DiscardReason::RateLimited, message }.into())
     }
 
     /// Applies the tenant's sampling rules. `hash` is the hash of the content as it was sent.
@@ -255,14 +255,14 @@ impl Pipeline<'_> {
         if decision == SamplingDecision::Dropped {
             let message =
                 "the profile was dropped by a sampling rule of the tenant, which keeps only a share of such profiles";
-            return Err(NotStored::Dropped(DroppedData::new(Reason::DroppedBySamplingRules, 1, message)));
+            return Err(NotStored::Dropped(DroppedData::new(DiscardReason::DroppedBySamplingRules, 1, message)));
         }
         Ok(decision)
     }
 
     /// Validates the profile and returns its language. The language is detected first, because validation truncates long strings.
     fn validate(&mut self) -> Result<Language, NotStored> {
-        let language = self.decoder.language(&self.job.labels);
+        let language = self.decoder.detect_language(&self.job.labels);
         let mut limits = self.request.limits.for_arrival_at(self.tools.clock.unix_nanos());
         // A long recording, such as a JFR file, is split into many profiles. Widen the accepted time window by the recording's length, so
         // that its first profiles are not refused as too old.
@@ -286,7 +286,7 @@ impl Pipeline<'_> {
             format_duration(Duration::from_secs(age.as_secs())),
             format_duration(retention)
         );
-        Err(PushError::Rejected { reason: Reason::NotInIngestionWindow, message }.into())
+        Err(PushError::Rejected { reason: DiscardReason::NotInIngestionWindow, message }.into())
     }
 
     /// Removes the sample types that relabelling rules drop.
@@ -305,10 +305,10 @@ impl Pipeline<'_> {
     /// Merges equal samples and returns how many remain. Negative values count as 0.
     fn normalise(&mut self, decision: &SamplingDecision) -> Result<usize, NotStored> {
         if *decision == SamplingDecision::Stripped {
-            self.decoder.strip();
+            self.decoder.collapse_to_totals();
         }
         let samples = self.decoder.normalise();
-        let negatives = self.decoder.negative_values();
+        let negatives = self.decoder.count_negative_values();
         let message = || {
             format!(
                 "{negatives} negative values count as 0 (such values occur, for example, in the difference of two heap profiles)"
@@ -318,20 +318,20 @@ impl Pipeline<'_> {
             (_, 0) => {}
             (0, _) => {
                 let message = message() + "; nothing is left of the profile";
-                return Err(NotStored::Dropped(DroppedData::new(Reason::NegativeValues, 1, message)));
+                return Err(NotStored::Dropped(DroppedData::new(DiscardReason::NegativeValues, 1, message)));
             }
-            _ => self.tally.dropped_parts.push(DroppedData::new(Reason::NegativeValues, 0, message())),
+            _ => self.tally.dropped_parts.push(DroppedData::new(DiscardReason::NegativeValues, 0, message())),
         }
         Ok(samples)
     }
 
     /// Splits the profile into series by the labels of its samples.
-    fn split(&self) -> Result<Split, NotStored> {
-        Ok(self.decoder.split(&self.job.labels)?)
+    fn split(&self) -> Result<SamplesByLabels, NotStored> {
+        Ok(self.decoder.group_samples_by_labels(&self.job.labels)?)
     }
 
     /// Applies the relabelling rules to each series. The profile still counts as one received profile, however many series are dropped.
-    fn relabel(&mut self, split: &mut Split) -> Result<(), NotStored> {
+    fn relabel(&mut self, split: &mut SamplesByLabels) -> Result<(), NotStored> {
         let before = split.groups.len();
         split.groups.retain_mut(|group| self.request.rules.relabel_series(&mut group.labels));
         let dropped = before - split.groups.len();
@@ -345,16 +345,16 @@ impl Pipeline<'_> {
     }
 
     /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server may set these labels.
-    fn check_labels(&mut self, split: &mut Split, decision: &SamplingDecision) -> Result<(), NotStored> {
+    fn check_labels(&mut self, split: &mut SamplesByLabels, decision: &SamplingDecision) -> Result<(), NotStored> {
         let limits = self.request.limits.labels;
         let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
             // Remove the hidden label `__states__`, which lists the sample types that are averaged over time, during the checks. It must
             // not count against the label limits.
-            set(&mut group.labels, label_name::STATES, None);
+            set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, None);
             if *decision == SamplingDecision::Stripped {
-                set(&mut group.labels, label_name::SAMPLED, Some("true"));
+                set(&mut group.labels, label_name::STRIPPED_BY_SAMPLING, Some("true"));
             }
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
@@ -363,15 +363,15 @@ impl Pipeline<'_> {
             labels::check(&group.labels, limits)?;
             let annotation =
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
-            set(&mut group.labels, label_name::SAMPLED_BY, annotation);
-            set(&mut group.labels, label_name::STATES, states.as_deref());
+            set(&mut group.labels, label_name::SAMPLING_RULE, annotation);
+            set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, states.as_deref());
         }
         if shed > 0 {
             let message = format!(
                 "{shed} labels that describe the machine were left out: a series may have at most {} labels (max_label_names_per_series)",
                 limits.names_max
             );
-            self.tally.dropped_parts.push(DroppedData::new(Reason::MaxLabelNamesPerSeries, 0, message));
+            self.tally.dropped_parts.push(DroppedData::new(DiscardReason::MaxLabelNamesPerSeries, 0, message));
         }
         Ok(())
     }
@@ -380,7 +380,7 @@ impl Pipeline<'_> {
     /// up.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
-        let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty());
+        let declared = Some(label(label_name::SNAPSHOT_SAMPLE_TYPES)).filter(|declared| !declared.is_empty());
         let declared = declared.or_else(|| self.decoder.is_go_snapshot().then_some(ALL_TYPES))?;
         let types = self.decoder.sample_types().map(|(kind, _)| sanitise_type_part(&kind).into_owned());
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
@@ -388,7 +388,7 @@ impl Pipeline<'_> {
 
     /// Removes sample labels that are never stored because they carry no useful information, applies `drop_thread_labels`, and truncates
     /// long values. It runs before the labels are checked, so that the removed labels do not count against limits.
-    fn tidy_sample_labels(&self, split: &mut Split) {
+    fn tidy_sample_labels(&self, split: &mut SamplesByLabels) {
         let limits = &self.request.limits;
         let unwanted = SampleLabelFilter::unwanted(&self.job.labels, limits.drops_thread_labels);
         for group in &mut split.groups {
@@ -399,7 +399,7 @@ impl Pipeline<'_> {
 
     /// Checks the tenant's limits on active series and services. Near the series limit, it removes labels such as `thread.id`. Series that
     /// then have equal labels are merged when the profile is encoded.
-    fn limit_series(&mut self, split: &mut Split, samples: usize) -> Result<(), NotStored> {
+    fn limit_series(&mut self, split: &mut SamplesByLabels, samples: usize) -> Result<(), NotStored> {
         let tenant = &self.request.tenant;
         let limits = self.request.limits.series;
         let thread_labels = SampleLabelFilter::dispensable(&self.job.labels);
@@ -414,7 +414,7 @@ impl Pipeline<'_> {
                  {THREAD_ROOM_PERCENT} % of {} (max_global_series_per_tenant); all samples are stored",
                 limits.series_max
             );
-            self.tally.dropped_parts.push(DroppedData::new(Reason::ThreadLabels, 0, message));
+            self.tally.dropped_parts.push(DroppedData::new(DiscardReason::ThreadLabels, 0, message));
         }
         Ok(())
     }
@@ -424,17 +424,17 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.content();
+        let content = self.decoder.identifying_bytes();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 
-    fn encode(&mut self, split: &Split, id: ProfileId, samples: usize) -> Result<PreparedProfile, NotStored> {
-        let mut frames = self.decoder.into_frames(split, id)?;
+    fn encode(&mut self, split: &SamplesByLabels, id: ProfileId, samples: usize) -> Result<PreparedProfile, NotStored> {
+        let mut frames = self.decoder.into_profile_frames(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));
         }
         let shard_key = labels::hash(&self.job.labels);
-        let to_append = |frame: Frame| AppendFrame {
+        let to_append = |frame: ProfileFrame| AppendFrame {
             encoded: encoded(&frame),
             shard_key,
             // Pass the decoded form along with the encoded profile only if the request has a single profile. The decoded forms of many
@@ -451,7 +451,7 @@ impl Pipeline<'_> {
 
 fn dropped_by_rules(series: u64) -> DroppedData {
     DroppedData::new(
-        Reason::DroppedByRelabelRules,
+        DiscardReason::DroppedByRelabelRules,
         series,
         "the series was dropped by a relabelling rule of the tenant",
     )
@@ -466,7 +466,7 @@ fn set(labels: &mut labels::LabelPairs, name: &str, value: Option<&str>) {
     }
 }
 
-fn encoded(frame: &Frame) -> Bytes {
+fn encoded(frame: &ProfileFrame) -> Bytes {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     bytes.into()

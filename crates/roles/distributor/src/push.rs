@@ -15,7 +15,7 @@ use futures::{StreamExt as _, stream};
 use tracing::Instrument as _;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::inflight::InflightReservation;
 use crate::labels;
 use crate::prepare::PreparedProfile;
@@ -25,7 +25,7 @@ use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
 use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
-use crate::{Distributor, PushBatch, PushSeries, RawProfile};
+use crate::{Distributor, PushBatch, PushSeries, UnvalidatedProfile};
 
 /// `distributor.push.timeout` applies to this many bytes of encoded profiles. A larger push gets a multiple of the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
@@ -93,7 +93,7 @@ impl Distributor {
         // The uncompressed size is known only now. Nothing has been sent to an ingester yet, so the whole request can still be refused.
         if let Err(error) = request.check_size() {
             let (profiles, bytes) = request.totals();
-            let reason = Reason::BodySizeLimitExceeded;
+            let reason = DiscardReason::BodySizeLimitExceeded;
             let message = error.to_string();
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
@@ -109,7 +109,7 @@ impl Distributor {
             if let (Some(bytes), Ok(())) = (bytes, outcome) {
                 let now_ms = self.clock.unix_nanos() / 1_000_000;
                 let service = refusals::service_name(labels);
-                self.meter().count(now_ms, tenant, service, |work| {
+                self.usage_meter().record_usage(now_ms, tenant, service, |work| {
                     work.profiles += 1;
                     work.bytes += bytes;
                 });
@@ -127,16 +127,16 @@ impl Distributor {
         if max == 0 {
             return Ok(());
         }
-        let Some(stored) = self.meter().stored_bytes(tenant).filter(|stored| *stored > max) else {
+        let Some(stored) = self.usage_meter().stored_bytes(tenant).filter(|stored| *stored > max) else {
             return Ok(());
         };
         let [stored, max] = [stored, max].map(|bytes| format_binary_size(bytes as f64));
-        let reason = Reason::StoredBytesLimit;
+        let reason = DiscardReason::StoredBytesLimit;
         let message = format!(
             "the tenant stores {stored}, more than its limit of {max} (max_stored_bytes): ask the operator to raise it, or delete profiles"
         );
         let profiles = jobs.len() as u64;
-        let bytes = jobs.iter().map(|job| job.content.bytes()).sum();
+        let bytes = jobs.iter().map(|job| job.content.size_bytes()).sum();
         self.metrics.record_discarded(
             tenant,
             DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message },
@@ -153,7 +153,7 @@ impl Distributor {
                 "the server is already processing {used} bytes of profiles, and {bytes} more would exceed the limit of {} (distributor.inflight-bytes-max); try again",
                 max.0
             );
-            let reason = Reason::InflightBytes;
+            let reason = DiscardReason::InflightBytes;
             let profiles = jobs.len() as u64;
             let refused = DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message };
             self.metrics.record_discarded(&request.tenant, refused);
@@ -262,7 +262,7 @@ fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<ProfileJob> {
         let labels = Arc::new(labels::normalise(one.labels, limits.max_sessions_per_series as u64));
         let sent_labels = session.map(|session| Arc::new(labels::with_session(&labels, session)));
         for profile in one.profiles {
-            let RawProfile { content, id } = profile;
+            let UnvalidatedProfile { content, id } = profile;
             let repeat =
                 if is_alone { 0 } else { repeats.count(sent_labels.as_ref().unwrap_or(&labels), &id, content.hash()) };
             jobs.push(ProfileJob {

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use flamelake_api::roles::meter::Meter;
+use flamelake_api::roles::meter::UsageMeter;
 use flamelake_model::{TenantId, TenantLife, TenantLives};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::{self, PushOutcome as Outcome, RefusalSummary};
 use parking_lot::Mutex;
 
-use crate::error::Reason;
+use crate::error::DiscardReason;
 
 /// Maximum number of recent refusals that are kept per tenant.
 pub(crate) const REFUSALS_MAX: usize = 100;
@@ -26,7 +26,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 /// A refusal, as reported by the code that discards the data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiscardReport<'a> {
-    pub(crate) reason: Reason,
+    pub(crate) reason: DiscardReason,
     pub(crate) profiles: u64,
     /// Uncompressed bytes including labels, as far as they are known.
     pub(crate) bytes: u64,
@@ -35,18 +35,18 @@ pub(crate) struct DiscardReport<'a> {
     pub(crate) message: &'a str,
 }
 
-pub(crate) type Refusal = pushes::Refusal<Reason>;
+pub(crate) type Refusal = pushes::Refusal<DiscardReason>;
 
 fn find_outcome(refusal: &Refusal) -> Outcome {
     match refusal.reason {
         _ if refusal.profiles == 0 => Outcome::Stored,
         // With `PartlyLeftOut`, bytes are counted only if no part of the file was stored. So 0 bytes means that the rest of the file was
         // stored.
-        Reason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
-        Reason::PartlyLeftOut
-        | Reason::NegativeValues
-        | Reason::DroppedByRelabelRules
-        | Reason::DroppedBySamplingRules => Outcome::Dropped,
+        DiscardReason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
+        DiscardReason::PartlyLeftOut
+        | DiscardReason::NegativeValues
+        | DiscardReason::DroppedByRelabelRules
+        | DiscardReason::DroppedBySamplingRules => Outcome::Dropped,
         _ => Outcome::Refused,
     }
 }
@@ -56,7 +56,7 @@ pub(crate) struct Refusals {
     clock: SharedClock,
     tenants: Mutex<RecentTenants>,
     pub(crate) lives: TenantLives,
-    pub(crate) meter: Arc<Meter>,
+    pub(crate) meter: Arc<UsageMeter>,
 }
 
 type Entries = Arc<Mutex<VecDeque<Refusal>>>;
@@ -84,7 +84,7 @@ impl RecentTenants {
 
 impl Refusals {
     pub(crate) fn new(clock: SharedClock, lives: TenantLives) -> Self {
-        Self { clock, tenants: Mutex::default(), meter: Arc::new(Meter::new(lives.clone())), lives }
+        Self { clock, tenants: Mutex::default(), meter: Arc::new(UsageMeter::new(lives.clone())), lives }
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
@@ -97,7 +97,7 @@ impl Refusals {
             message: cut(refused.message, MESSAGE_BYTES_MAX),
         };
         if find_outcome(&refusal) != Outcome::Stored {
-            self.meter.count(refusal.time_ms, tenant, refused.service, |work| {
+            self.meter.record_usage(refusal.time_ms, tenant, refused.service, |work| {
                 *work.refused.entry(refused.reason.name().to_owned()).or_default() += refused.profiles;
                 if find_outcome(&refusal) == Outcome::Refused {
                     work.last_refusal = Some((refusal.time_ms, refused.reason.name().to_owned()));
@@ -178,13 +178,13 @@ mod tests {
     use super::*;
 
     fn refused<'a>(service: &'a str, message: &'a str) -> DiscardReport<'a> {
-        DiscardReport { reason: Reason::RateLimited, profiles: 1, bytes: 7, service, message }
+        DiscardReport { reason: DiscardReason::RateLimited, profiles: 1, bytes: 7, service, message }
     }
 
     #[test]
     fn the_newest_come_first_and_others_see_nothing() {
         let clock = FakeClock::at_unix_nanos(5_000_000);
-        let refusals = Refusals::new(clock.shared(), TenantLives::default());
+        let refusals = Refusals::new(clock.to_shared_clock(), TenantLives::default());
         let a = TenantId::parse("a").unwrap();
         let b = TenantId::parse("b").unwrap();
         refusals.add(&a, refused("shop", "first"));
@@ -202,11 +202,11 @@ mod tests {
     #[test]
     fn the_summary_groups_the_last_hour() {
         let clock = FakeClock::at_unix_nanos(0);
-        let refusals = Refusals::new(clock.shared(), TenantLives::default());
+        let refusals = Refusals::new(clock.to_shared_clock(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("old", "long ago"));
         clock.advance(Duration::from_secs(3601));
-        let part = |bytes| DiscardReport { reason: Reason::PartlyLeftOut, bytes, ..refused("shop", "part") };
+        let part = |bytes| DiscardReport { reason: DiscardReason::PartlyLeftOut, bytes, ..refused("shop", "part") };
         for refused in [refused("shop", "first"), part(0), part(7), refused("shop", "second")] {
             refusals.add(&tenant, refused);
         }
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn notes_on_parts_of_profiles_replace_each_other() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).to_shared_clock(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         let note = |service| DiscardReport { profiles: 0, ..refused(service, "part") };
         for refused in [refused("shop", "whole"), note("shop"), note("cart"), note("shop"), refused("shop", "whole")] {
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn many_notes_leave_room_for_refusals() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).to_shared_clock(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("shop", "whole"));
         for service in 0..2 * REFUSALS_MAX {
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_busy_tenant_delays_no_other_and_outlasts_quiet_ones() {
-        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), TenantLives::default());
+        let refusals = Refusals::new(FakeClock::at_unix_nanos(0).to_shared_clock(), TenantLives::default());
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
         for number in 1..=2 * TENANTS_MAX {
             refusals.add(&tenant(0), refused("s", "m"));
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn everything_is_bounded() {
         let clock = FakeClock::at_unix_nanos(0);
-        let refusals = Refusals::new(clock.shared(), TenantLives::default());
+        let refusals = Refusals::new(clock.to_shared_clock(), TenantLives::default());
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
         let long = "s".repeat(1000);
         let text = "ö".repeat(5000);

@@ -1,6 +1,6 @@
 //! The relabelling rules of a push: the default rules and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
-use flamelake_config::{Limits, RulesPosition};
+use flamelake_config::{BuiltInRulesPosition, Limits};
 use flamelake_model::label_name;
 use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelRules};
 
@@ -19,9 +19,9 @@ impl PushRules {
     pub(crate) fn new(limits: &Limits, default: &RelabelRules) -> Self {
         let own = limits.ingestion_relabeling_rules.clone();
         let series = match limits.ingestion_relabeling_default_rules_position {
-            RulesPosition::First => vec![default.clone(), own],
-            RulesPosition::Last => vec![own, default.clone()],
-            RulesPosition::Disabled => vec![own],
+            BuiltInRulesPosition::First => vec![default.clone(), own],
+            BuiltInRulesPosition::Last => vec![own, default.clone()],
+            BuiltInRulesPosition::Disabled => vec![own],
         };
         Self { series, sample_types: limits.sample_type_relabeling_rules.clone() }
     }
@@ -39,9 +39,9 @@ impl PushRules {
     /// Whether the rules keep this sample type of a series.
     pub(crate) fn keeps_type(&self, labels: &[(String, String)], kind: &str, unit: &str) -> bool {
         let mut labels = labels.to_vec();
-        labels.retain(|(name, _)| name != label_name::TYPE && name != label_name::UNIT);
-        labels.push((label_name::TYPE.to_owned(), kind.to_owned()));
-        labels.push((label_name::UNIT.to_owned(), unit.to_owned()));
+        labels.retain(|(name, _)| name != label_name::SAMPLE_TYPE && name != label_name::SAMPLE_UNIT);
+        labels.push((label_name::SAMPLE_TYPE.to_owned(), kind.to_owned()));
+        labels.push((label_name::SAMPLE_UNIT.to_owned(), unit.to_owned()));
         self.sample_types.apply(&mut labels)
     }
 }
@@ -58,7 +58,7 @@ pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
         ..RelabelConfig::default()
     };
     let name = label_name::NAME;
-    let kind = label_name::TYPE;
+    let kind = label_name::SAMPLE_TYPE;
     let godeltaprof = "godeltaprof_(.+)";
     RelabelRules::new([
         replace(&[name], godeltaprof, label_name::DELTA, "false"),
@@ -80,7 +80,7 @@ mod tests {
         text.split_whitespace().map(pair).collect()
     }
 
-    fn rules(own: &str, position: RulesPosition) -> PushRules {
+    fn rules(own: &str, position: BuiltInRulesPosition) -> PushRules {
         let limits = Limits {
             ingestion_relabeling_rules: RelabelRules::from_text(own).unwrap(),
             ingestion_relabeling_default_rules_position: position,
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn everybody_has_the_rules_of_old_names() {
-        let all = rules("", RulesPosition::First);
+        let all = rules("", BuiltInRulesPosition::First);
         check(
             &all,
             "__name__=godeltaprof_memory a=b",
@@ -106,15 +106,15 @@ mod tests {
         );
         check(&all, "__name__=wall __type__=cpu", "__name__=process_cpu __name_replaced__=wall __type__=cpu");
         check(&all, "__name__=wall __type__=wall", "__name__=wall __type__=wall");
-        check(&rules("", RulesPosition::Disabled), "__name__=godeltaprof_memory", "__name__=godeltaprof_memory");
+        check(&rules("", BuiltInRulesPosition::Disabled), "__name__=godeltaprof_memory", "__name__=godeltaprof_memory");
     }
 
     #[test]
     fn own_rules_run_before_or_after() {
         let own = "[{action: drop, source_labels: [__name__], regex: memory}]";
-        check(&rules(own, RulesPosition::First), "__name__=godeltaprof_memory", "dropped");
+        check(&rules(own, BuiltInRulesPosition::First), "__name__=godeltaprof_memory", "dropped");
         check(
-            &rules(own, RulesPosition::Last),
+            &rules(own, BuiltInRulesPosition::Last),
             "__name__=godeltaprof_memory",
             "__delta__=false __name__=memory __name_replaced__=godeltaprof_memory",
         );

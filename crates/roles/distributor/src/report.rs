@@ -6,7 +6,7 @@ use std::time::Duration;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError};
 use flamelake_rpc::RpcError;
 
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::request::ProfileJob;
 
 /// Maximum length of the combined error message of a request. Further errors are only counted.
@@ -53,7 +53,7 @@ impl PushReport {
                 continue;
             };
             // The rate limit refuses the whole request, so it is reported once.
-            let is_rate_error = error.reason() == Some(Reason::RateLimited);
+            let is_rate_error = error.reason() == Some(DiscardReason::RateLimited);
             if !(is_rate_error && has_rate_error) {
                 report.failed.push((name, error));
             }

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_api::roles::inquiry::{Inquiries, InquiryHandler, Topic, from_json, to_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster, from_json, to_json};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, Tenancy};
@@ -31,7 +31,7 @@ enum Report {
 }
 
 #[async_trait]
-impl InquiryHandler for Distributor {
+impl BroadcastHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let (report, names): (Report, Vec<String>) = from_json(request)?;
@@ -50,14 +50,14 @@ impl InquiryHandler for Distributor {
 
 #[derive(Clone)]
 struct Reports {
-    members: Arc<dyn Inquiries>,
+    members: Arc<dyn Broadcaster>,
     tenancy: Tenancy,
     clock: SharedClock,
 }
 
 /// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
 /// find no profiles.
-pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: SharedClock) -> Router {
+pub fn report_routes(members: Arc<dyn Broadcaster>, tenancy: Tenancy, clock: SharedClock) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
         .route("/api/v1/costs", get(costs))
@@ -75,7 +75,7 @@ impl Reports {
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
-        let answers = self.members.ask_in_json(Topic::Pushes, to_json(&(report, names))).await;
+        let answers = self.members.ask_in_json(BroadcastTopic::Pushes, to_json(&(report, names))).await;
         let encode = move || {
             let parts = Vec::from_iter(answers.iter().filter_map(|(_, answer)| from_json(answer.as_ref().ok()?).ok()));
             let missing = answers.len() - parts.len();

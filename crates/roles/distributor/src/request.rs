@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flamelake_config::Limits;
-use flamelake_formats::Content;
+use flamelake_formats::ProfileContent;
 use flamelake_model::TenantId;
 
-use crate::error::{PushError, Reason};
+use crate::error::{DiscardReason, PushError};
 use crate::labels;
 use crate::limits::PushLimits;
 use crate::relabel::PushRules;
@@ -21,7 +21,7 @@ pub(crate) struct ProfileJob {
     pub(crate) series: usize,
     /// The client's id for the profile.
     pub(crate) id: String,
-    pub(crate) content: Content,
+    pub(crate) content: ProfileContent,
     /// The series labels, sorted and always including a service name.
     pub(crate) labels: Arc<labels::LabelPairs>,
     /// The labels with the client's original `__session_id__`, if it sent one. The session id distinguishes equal profiles of different
@@ -38,7 +38,7 @@ pub(crate) struct ProfileJob {
 /// so that all profiles pass if the last one does.
 pub(crate) fn recording_span(jobs: &[ProfileJob]) -> Duration {
     let time = |job: &ProfileJob| match &job.content {
-        Content::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
+        ProfileContent::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
         _ => None,
     };
     let times: Vec<i64> = jobs.iter().map(time).collect::<Option<_>>().unwrap_or_default();
@@ -86,9 +86,9 @@ impl Request {
     }
 
     /// Estimates the uncompressed size of a profile from the last four bytes of its gzip stream, capped at the size limit.
-    pub(crate) fn bytes_estimate(&self, content: &Content) -> u64 {
-        let sent = content.bytes();
-        let Content::Pprof(pprof) = content else { return sent };
+    pub(crate) fn bytes_estimate(&self, content: &ProfileContent) -> u64 {
+        let sent = content.size_bytes();
+        let ProfileContent::Pprof(pprof) = content else { return sent };
         let Some((_, size)) = pprof.split_last_chunk::<4>().filter(|_| pprof.starts_with(&[0x1f, 0x8b])) else {
             return sent;
         };
@@ -98,7 +98,7 @@ impl Request {
     }
 
     /// Estimates how many bytes a profile counts against the rate limit, before it is decompressed.
-    pub(crate) fn rate_estimate(&self, content: &Content, labels: &labels::LabelPairs) -> u64 {
+    pub(crate) fn rate_estimate(&self, content: &ProfileContent, labels: &labels::LabelPairs) -> u64 {
         self.bytes_estimate(content) + labels::total_bytes(labels) as u64
     }
 
@@ -121,7 +121,7 @@ impl Request {
             return Ok(());
         }
         Err(PushError::Rejected {
-            reason: Reason::BodySizeLimitExceeded,
+            reason: DiscardReason::BodySizeLimitExceeded,
             message: format!(
                 "the profiles of the request have {bytes} bytes uncompressed, which exceeds the limit of {max} (ingestion_body_limit_mb)"
             ),

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{AppendFrame, AppendRequest, AppendTargets, IngesterAppendApi, Member};
+use flamelake_api::roles::{AppendFrame, AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes};
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::metrics::Metric as _;
 use futures::future::join_all;
@@ -19,7 +19,7 @@ use prometheus::{IntCounterVec, IntGauge, Registry};
 use tracing::Instrument as _;
 
 use crate::DistributorConfig;
-use crate::distributors::Distributors;
+use crate::distributors::DistributorCount;
 use crate::shard_rates::ShardRates;
 
 /// Maximum number of ingesters that are tried for one encoded profile.
@@ -28,11 +28,11 @@ const INGESTERS_MAX: usize = 3;
 /// The dependencies of [`RoutedIngesters`].
 pub struct RouteDeps {
     /// Finds the ingesters for a service in the ring.
-    pub members: Arc<dyn AppendTargets>,
+    pub members: Arc<dyn IngestersForPushes>,
     /// The source of time for measuring the rates of services.
     pub clock: SharedClock,
     /// The number of distributors that share a service's pushes.
-    pub distributors: Distributors,
+    pub distributors: DistributorCount,
     /// Where metrics are registered.
     pub registry: Registry,
 }
@@ -45,7 +45,7 @@ impl std::fmt::Debug for RouteDeps {
 
 /// Accepts encoded profiles through the same API as a single ingester, and routes each to the right ingester of a cluster.
 pub struct RoutedIngesters {
-    members: Arc<dyn AppendTargets>,
+    members: Arc<dyn IngestersForPushes>,
     tenant_rates: ShardRates,
     service_rates: ShardRates,
     passed_on: IntCounterVec,
@@ -64,7 +64,7 @@ struct PendingFrame {
     /// The index of the frame in the request.
     at: usize,
     frame: Bytes,
-    candidates: Arc<[Member<dyn IngesterAppendApi>]>,
+    candidates: Arc<[ClusterMemberHandle<dyn IngesterAppendApi>]>,
     /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
     /// The number of ingesters that have refused this profile so far.
@@ -73,7 +73,7 @@ struct PendingFrame {
 
 impl PendingFrame {
     /// The next ingester to try, counting from `first` and wrapping around. `None` if no attempts remain.
-    fn candidate(&self) -> Option<&Member<dyn IngesterAppendApi>> {
+    fn candidate(&self) -> Option<&ClusterMemberHandle<dyn IngesterAppendApi>> {
         let in_reach = self.refusals < self.candidates.len().min(INGESTERS_MAX);
         in_reach.then(|| &self.candidates[(self.first + self.refusals) % self.candidates.len()])
     }
@@ -82,7 +82,7 @@ impl PendingFrame {
 /// The ingesters for a service. The service's series are divided among the first `shards` of them. The others are their neighbours on the
 /// hash ring, which serve as fallbacks.
 struct Candidates {
-    members: Arc<[Member<dyn IngesterAppendApi>]>,
+    members: Arc<[ClusterMemberHandle<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 
@@ -133,7 +133,7 @@ impl RoutedIngesters {
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
         for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
-            let (service, time_ns) = match Frame::peek_header(&frame) {
+            let (service, time_ns) = match ProfileFrame::peek_header(&frame) {
                 Ok(header) => (header.service_name.to_owned(), header.time_ns),
                 Err(error) => {
                     outcomes[at] = Some(Err(StatusError::from_coded(&error)));

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use flamelake_api::push::v1::{PushRequest, PushResponse};
 use flamelake_formats::DecodedBody;
-use flamelake_formats::otlp::{ExportResponse, PartialSuccess, RawExport};
+use flamelake_formats::otlp::{ExportResponse, PartialSuccess, UndecodedExportRequest};
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::{Idempotent, RequestContext, RequestMemory, RpcError, RpcRouter};
 use prost::Message as _;
 
 use crate::declarations::report_cumulative;
-use crate::error::Reason;
+use crate::error::DiscardReason;
 use crate::otlp;
 use crate::refusals::DiscardReport;
-use crate::{Content, Distributor, PushBatch, PushSeries, RawProfile};
+use crate::{Distributor, ProfileContent, PushBatch, PushSeries, UnvalidatedProfile};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
 /// The OTLP paths: one for gRPC and two for HTTP. Some collectors are configured with the prefix `/otlp`.
@@ -24,13 +24,13 @@ const EXPORTS: [&str; 3] = [
 ];
 
 /// Adds the distributor's methods. Their bodies are bounded by `body_bytes_max`, before and after decompression.
-pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max: usize) -> RpcRouter {
+pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max: usize) -> RpcRouter {
     let push = Arc::clone(&distributor);
     let router = router
         .unary(PUSH, Idempotent::No, move |context, request: PushRequest| {
             let distributor = Arc::clone(&push);
             async move {
-                let tenant = context.tenants.single()?;
+                let tenant = context.tenants.single_for_write()?;
                 let batch = PushBatch::from(request);
                 // Unlike OTLP, this response has no field for a warning, so the returned text is not used.
                 report_cumulative(&distributor.metrics, tenant, &batch.series);
@@ -53,26 +53,27 @@ pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max
 async fn export(
     distributor: Arc<Distributor>,
     context: RequestContext,
-    request: RawExport,
+    request: UndecodedExportRequest,
 ) -> Result<ExportResponse, RpcError> {
-    let tenant = context.tenants.single()?;
+    let tenant = context.tenants.single_for_write()?;
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
     // The blocking thread does not inherit the record of the request's memory use, so pass it along.
     let memory = RequestMemory::current();
-    let batch =
-        flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))
-            .await;
+    let batch = flamelake_runtime::spawn_blocking(move || {
+        memory.set_current_for_closure(|| otlp::decode_batch(&request, is_newest, now_ns))
+    })
+    .await;
     let batch = batch.map_err(|_| {
         StatusError::internal("internal error: the task that converts OTLP profiles panicked or was cancelled")
     })?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
-    if let Some(error) = RequestMemory::current().refusal().filter(|error| error.code == ErrorCode::Unavailable) {
+    if let Some(error) = RequestMemory::current().refusal_error().filter(|error| error.code == ErrorCode::Unavailable) {
         return Err(error.into());
     }
     let batch = batch.inspect_err(|error| {
-        let reason = Reason::MalformedProfile;
+        let reason = DiscardReason::MalformedProfile;
         let message = &error.message[..];
         distributor
             .metrics
@@ -94,8 +95,8 @@ async fn export(
 ///
 /// # Errors
 /// A message that describes why the body is invalid.
-pub fn read_otlp(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, String> {
-    let request = RawExport::decode(body).map_err(|error| error.to_string())?;
+pub fn decode_otlp_export(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, String> {
+    let request = UndecodedExportRequest::decode(body).map_err(|error| error.to_string())?;
     otlp::decode_batch(&request, false, now_ns).map(|batch| batch.series).map_err(|error| error.message)
 }
 
@@ -108,7 +109,7 @@ impl From<PushRequest> for PushBatch {
             profiles: series
                 .samples
                 .into_iter()
-                .map(|sample| RawProfile { content: Content::Pprof(sample.raw_profile), id: sample.id })
+                .map(|sample| UnvalidatedProfile { content: ProfileContent::Pprof(sample.raw_profile), id: sample.id })
                 .collect(),
         });
         Self { series: series.collect() }

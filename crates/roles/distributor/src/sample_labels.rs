@@ -3,7 +3,7 @@
 //! Some profilers put the thread or the CPU core on every sample, so one process creates hundreds of series. Removing such labels does not
 //! change any total.
 
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::label_name;
 
 use crate::labels::{self, LabelPairs};
@@ -11,20 +11,24 @@ use crate::labels::{self, LabelPairs};
 /// Selects the sample labels of one profile by their meaning, such as those that name a thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SampleLabelFilter<'a> {
-    meanings: &'static [Meaning],
+    meanings: &'static [LabelMeaning],
     push_labels: &'a [(String, String)],
 }
 
 impl<'a> SampleLabelFilter<'a> {
     /// Selects the labels that are left out when a tenant comes near its limit of series.
     pub(crate) fn dispensable(push_labels: &'a [(String, String)]) -> Self {
-        Self { meanings: &[Meaning::ThreadId, Meaning::Detail], push_labels }
+        Self { meanings: &[LabelMeaning::ThreadId, LabelMeaning::Detail], push_labels }
     }
 
     /// Selects the labels that are never stored.
     pub(crate) fn unwanted(push_labels: &'a [(String, String)], drops_threads: bool) -> Self {
         Self {
-            meanings: if drops_threads { &[Meaning::Noise, Meaning::ThreadId] } else { &[Meaning::Noise] },
+            meanings: if drops_threads {
+                &[LabelMeaning::Noise, LabelMeaning::ThreadId]
+            } else {
+                &[LabelMeaning::Noise]
+            },
             push_labels,
         }
     }
@@ -33,7 +37,7 @@ impl<'a> SampleLabelFilter<'a> {
     /// be needed to tell processes apart.
     pub(crate) fn contains(&self, name: &str) -> bool {
         let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
-        self.meanings.iter().any(|meaning| meaning.has(name)) && !is_of_push()
+        self.meanings.iter().any(|meaning| meaning.is_meaning_of(name)) && !is_of_push()
     }
 
     pub(crate) fn remove_from(&self, labels: &mut LabelPairs) {
@@ -45,8 +49,8 @@ impl<'a> SampleLabelFilter<'a> {
 /// the whole profile to be refused, and the sender cannot shorten it.
 pub(crate) fn truncate_long_values(labels: &mut LabelPairs, push_labels: &[(String, String)], bytes_max: usize) {
     for (name, value) in labels.iter_mut().filter(|(_, value)| value.len() > bytes_max) {
-        let is_of_profiler =
-            Meaning::Detail.has(name) || labels::get(push_labels, label_name::PYROSCOPE_SPY) == "datadog";
+        let is_of_profiler = LabelMeaning::Detail.is_meaning_of(name)
+            || labels::get(push_labels, label_name::PYROSCOPE_SPY) == "datadog";
         if is_of_profiler && labels::get(push_labels, name).is_empty() {
             value.truncate(value.floor_char_boundary(bytes_max));
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::meter::Meter;
+use flamelake_api::roles::meter::UsageMeter;
 use flamelake_api::roles::{IngesterAppendApi, SourceMaps};
 use flamelake_config::LimitsSource;
 use flamelake_model::relabel::RelabelRules;
@@ -11,7 +11,7 @@ use prometheus::Registry;
 
 use crate::DistributorConfig;
 use crate::active_series::ActiveSeries;
-use crate::distributors::Distributors;
+use crate::distributors::DistributorCount;
 use crate::inflight::InflightBytes;
 use crate::metrics::Metrics;
 use crate::prepare::Preparer;
@@ -30,7 +30,7 @@ pub struct DistributorDeps {
     /// Receives the encoded profiles: a local ingester, or the router to the ingesters of a cluster.
     pub ingester: Arc<dyn IngesterAppendApi>,
     /// The number of distributors that share a tenant's rate limit.
-    pub distributors: Distributors,
+    pub distributors: DistributorCount,
     /// Where metrics are registered.
     pub registry: Registry,
     /// Finds the original function names of bundled JavaScript in uploaded source maps, unless uploads are disabled.
@@ -75,7 +75,7 @@ impl Distributor {
     }
 
     /// Returns the usage meter, which counts what each tenant has pushed.
-    pub fn meter(&self) -> &Arc<Meter> {
+    pub fn usage_meter(&self) -> &Arc<UsageMeter> {
         &self.metrics.refusals.meter
     }
 }

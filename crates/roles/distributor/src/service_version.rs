@@ -1,7 +1,7 @@
 //! Writes the version of a service (the location of its source code) into the build id of each mapping (loaded binary) of a profile
 //! (docs/compatibility/ingest.md#source-code-labels).
 
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 
 const REPOSITORY: &str = "service_repository";
 const GIT_REF: &str = "service_git_ref";
@@ -24,7 +24,7 @@ impl<'a> ServiceVersion<'a> {
     }
 
     /// Replaces the build id of each mapping (a loaded binary) with a JSON object that contains both the build id and the version.
-    pub(crate) fn write_into(self, frame: &mut Frame) {
+    pub(crate) fn write_into(self, frame: &mut ProfileFrame) {
         for at in 0..frame.mappings.len() {
             let json = self.json(frame.strings.get(frame.mappings[at].build_id));
             frame.mappings[at].build_id = frame.strings.push(&json);
@@ -66,7 +66,7 @@ mod tests {
         let labels = labels(&[("service_git_ref", "v\"1"), ("service_repository", "https://r")]);
         let version = ServiceVersion::from_labels(&labels).unwrap();
         assert_eq!(version.json("abc"), r#"{"repository":"https://r","git_ref":"v\"1","build_id":"abc"}"#);
-        let mut frame = FrameBuilder::cpu("s").folded("a 1").build();
+        let mut frame = FrameBuilder::cpu("s").folded_stacks("a 1").build();
         version.write_into(&mut frame);
         let build_id = frame.strings.get(frame.mappings[0].build_id);
         assert_eq!(build_id, r#"{"repository":"https://r","git_ref":"v\"1"}"#);

@@ -2,8 +2,8 @@
 //! (docs/ingest.md#usage-groups-and-sampling).
 
 use flamelake_config::Limits;
-use flamelake_formats::Content;
-use flamelake_model::usage_group::{Sampling, UsageGroup, UsageGroups};
+use flamelake_formats::ProfileContent;
+use flamelake_model::usage_group::{SamplingRules, UsageGroup, UsageGroups};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -13,7 +13,7 @@ use crate::labels;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageRules {
     groups: UsageGroups,
-    sampling: Sampling,
+    sampling: SamplingRules,
 }
 
 /// What sampling does with a profile.
@@ -36,18 +36,19 @@ impl UsageRules {
 
     /// The usage groups (named sets of profiles) that match the labels, or `None` if the tenant has no groups.
     pub(crate) fn groups(&self, labels: &[(String, String)]) -> Option<Vec<UsageGroup>> {
-        (!self.groups.is_empty()).then(|| self.groups.matching(labels))
+        (!self.groups.is_empty()).then(|| self.groups.groups_of_series(labels))
     }
 
     /// The content hash that [`decide`](Self::decide) needs. Without sampling rules it returns 0, which saves a pass over the bytes.
-    pub(crate) fn hash(&self, content: &Content) -> u128 {
+    pub(crate) fn hash(&self, content: &ProfileContent) -> u128 {
         if self.sampling.is_empty() { 0 } else { content.hash() }
     }
 
     /// Decides whether sampling keeps a profile. It uses a hash of content and labels instead of a random number, so that a retried push
     /// gets the same decision.
     pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
-        let Some((group, probability)) = self.sampling.rule(groups).filter(|(_, probability)| *probability < 1.0)
+        let Some((group, probability)) =
+            self.sampling.find_keep_probability(groups).filter(|(_, probability)| *probability < 1.0)
         else {
             return SamplingDecision::Kept;
         };
@@ -76,7 +77,7 @@ mod tests {
     fn about_the_share_is_kept_and_always_the_same() {
         let limits = Limits {
             distributor_usage_groups: UsageGroups::from_text("{a: '{service_name=\"a\"}'}").unwrap(),
-            distributor_sampling: Sampling::from_text("{usage_groups: {a: {probability: 0.3}}}").unwrap(),
+            distributor_sampling: SamplingRules::from_text("{usage_groups: {a: {probability: 0.3}}}").unwrap(),
             ..Limits::default()
         };
         let rules = UsageRules::new(&limits);

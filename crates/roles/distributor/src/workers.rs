@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::{SourceMapLookup, SourceMaps};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{StatusError, TenantId, label_name};
-use flamelake_runtime::fair::{FairTurns, Turn};
+use flamelake_runtime::fair::{FairPermit, FairSemaphore};
 use flamelake_runtime::spawn_blocking;
 
 use crate::error::PushError;
@@ -23,7 +23,7 @@ const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;
 /// The decoding threads. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Workers {
-    threads: FairTurns<TenantId>,
+    threads: FairSemaphore<TenantId>,
     preparer: Arc<Preparer>,
     source_maps: Option<Arc<dyn SourceMaps>>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Workers {
 impl Workers {
     /// Creates the workers. If `threads` is 0, there is one thread per CPU.
     pub(crate) fn new(threads: usize, preparer: Preparer, source_maps: Option<Arc<dyn SourceMaps>>) -> Self {
-        let threads = if threads == 0 { FairTurns::one_per_core() } else { FairTurns::new(threads) };
+        let threads = if threads == 0 { FairSemaphore::one_per_core() } else { FairSemaphore::new(threads) };
         Self { threads, preparer: Arc::new(preparer), source_maps }
     }
 
@@ -44,7 +44,7 @@ impl Workers {
         let turn = self.threads.acquire(&request.tenant).await;
         let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
         let labels = Arc::clone(&job.labels);
-        let mut versions = Meaning::Version.names().iter().map(|name| labels::get(&labels, name));
+        let mut versions = LabelMeaning::Version.label_names().iter().map(|name| labels::get(&labels, name));
         let maps = self.source_maps.as_ref().zip(versions.find(|version| !version.is_empty()));
         let preparer = Arc::clone(&self.preparer);
         let own_request = Arc::clone(&request);
@@ -83,7 +83,7 @@ impl Workers {
 /// Runs small work inline and other work on a blocking thread. The thread slot (`turn`) is held until the work ends, even if the caller is
 /// cancelled.
 async fn run<T: Send + 'static>(
-    turn: Turn<TenantId>,
+    turn: FairPermit<TenantId>,
     is_small: bool,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -31,7 +31,7 @@ async fn ingester() -> Ingester {
         bucket,
         logs,
         catalog: Arc::new(catalog),
-        registrar: Arc::new(NoRing),
+        registrar: Arc::new(NoopRegistrar),
         clock,
         registry,
     };
@@ -44,7 +44,8 @@ async fn ingester() -> Ingester {
 fn frames(count: u32, pods: u32) -> Vec<Bytes> {
     let frame = |number: u32| {
         let pod = format!("pod-{}", number % pods);
-        let mut frame = FrameBuilder::cpu("bench").id_from(u128::from(number) + 1).group(&[("pod", &pod)]);
+        let mut frame =
+            FrameBuilder::cpu("bench").id_from_number(u128::from(number) + 1).start_series(&[("pod", &pod)]);
         for stack in 0..50 {
             frame = frame.stack(&format!("main;serve;handle{stack};work"), &[1]);
             frame = frame.stack(&format!("main;serve;of{number};leaf{stack}"), &[2]);

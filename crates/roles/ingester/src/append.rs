@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_api::roles::{AppendFrame, AppendRequest};
 use flamelake_journal::{Journal, JournalEntry, JournalError};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
@@ -150,7 +150,7 @@ enum FrameState {
 
 /// Looks the frame up among the recent profile ids, and adds it to the batch if it is new.
 fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> FrameState {
-    let header = match Frame::peek_header(&frame.encoded) {
+    let header = match ProfileFrame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
             let error = IngesterError::Frame { tenant: batch.tenant.clone(), source };
@@ -189,9 +189,11 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
     let work = async move {
         let entry = JournalEntry { tenant: batch.tenant, frames: batch.frames };
         let result = match batch.journal {
-            Ok(journal) => {
-                journal.append_with(entry, Some(Box::new(batch.decoded))).await.map(drop).map_err(IngesterError::from)
-            }
+            Ok(journal) => journal
+                .append_with_attachment(entry, Some(Box::new(batch.decoded)))
+                .await
+                .map(drop)
+                .map_err(IngesterError::from),
             Err(error) => Err(error),
         };
         // The rows are now in memory, or the write has failed. So this push no longer has to protect the mark (the catalog entry that

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_journal::{Apply, Attachment, JournalEntry};
+use flamelake_journal::{DurableEntrySink, EntryAttachment, JournalEntry};
 use flamelake_model::TenantId;
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -51,12 +51,12 @@ impl AppliedEpoch {
     }
 }
 
-impl Apply for HeadApplier {
+impl DurableEntrySink for HeadApplier {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0, empty: BTreeSet::new() });
     }
 
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>) {
         let Some(log) = self.epochs.lock().last().map(|epoch| epoch.log.clone()) else {
             error!(
                 seq,
@@ -65,7 +65,7 @@ impl Apply for HeadApplier {
             return;
         };
         // Group the profiles by tenant, so that a query sees all of a tenant's rows in this log segment or none of them.
-        let mut by_tenant: Vec<(TenantId, Vec<Arc<Frame>>)> = Vec::new();
+        let mut by_tenant: Vec<(TenantId, Vec<Arc<ProfileFrame>>)> = Vec::new();
         for (entry, attachment) in entries {
             // A distributor in the same process may have attached the profiles in decoded form to the log entry. Only the other profiles
             // need decoding.
@@ -112,7 +112,7 @@ impl HeadApplier {
         self.epochs.lock().retain(|epoch| epoch.log != log);
     }
 
-    pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[impl Borrow<Frame>]) {
+    pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[impl Borrow<ProfileFrame>]) {
         let Some(head) = self.head.tenant(tenant) else {
             error!(%tenant, log, seq, "internal error: a log segment has rows of a tenant that is not loaded, so they are skipped; please report this");
             return;
@@ -133,8 +133,8 @@ impl HeadApplier {
 
     /// Decodes a frame (an encoded profile) from the write-ahead log. A failure means a bug or a damaged log, so the frame is reported and
     /// skipped, and the other frames are applied.
-    pub(crate) fn decode(&self, tenant: &TenantId, bytes: &Bytes) -> Option<Frame> {
-        Frame::decode(bytes)
+    pub(crate) fn decode(&self, tenant: &TenantId, bytes: &Bytes) -> Option<ProfileFrame> {
+        ProfileFrame::decode(bytes)
             .inspect_err(|error| {
                 self.metrics.damaged_frames_total.inc();
                 error!(%tenant, error = error as &dyn std::error::Error, "cannot decode a profile in the write-ahead log; the profile is skipped");

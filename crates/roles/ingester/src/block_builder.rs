@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flamelake_block::writer::FinishedBlock;
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::TenantId;
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 
 use crate::config::IngesterConfig;
 use crate::dedup::DedupKey;
@@ -40,8 +40,8 @@ impl BlockBuilder {
         let tenant = &self.own.tenant;
         let mut scratch = AppendBuffers::default();
         for bytes in frames {
-            let frame =
-                Frame::decode(bytes).map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
+            let frame = ProfileFrame::decode(bytes)
+                .map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
             if self.seen.insert(DedupKey::new(tenant, 0, frame.strings.get(frame.service_name), frame.id)) {
                 self.own.apply(&self.head, log, seq, &[frame], Duration::ZERO, &mut scratch);
             }
@@ -50,7 +50,7 @@ impl BlockBuilder {
     }
 
     /// Returns the memory used by the rows that were added since the last call of [`take_blocks`](Self::take_blocks).
-    pub fn bytes(&self) -> u64 {
+    pub fn buffered_bytes(&self) -> u64 {
         self.head.memory.used_bytes()
     }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum total encoded size of the profiles (frames) that are kept in decoded form. A decoded frame is two to three times as large. Above
@@ -16,7 +16,7 @@ pub(crate) type DecodedFrames = Vec<Option<DecodedFrame>>;
 /// A decoded profile that counts against the [`DecodedBudget`] until it is dropped.
 #[derive(Debug)]
 pub(crate) struct DecodedFrame {
-    pub(crate) frame: Arc<Frame>,
+    pub(crate) frame: Arc<ProfileFrame>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -32,7 +32,7 @@ impl Default for DecodedBudget {
 
 impl DecodedBudget {
     /// Keeps the decoded profile if the budget has room for it.
-    pub(crate) fn try_keep(&self, frame: Arc<Frame>, encoded_bytes: usize) -> Option<DecodedFrame> {
+    pub(crate) fn try_keep(&self, frame: Arc<ProfileFrame>, encoded_bytes: usize) -> Option<DecodedFrame> {
         let permit = Arc::clone(&self.0).try_acquire_many_owned(encoded_bytes.try_into().ok()?).ok()?;
         Some(DecodedFrame { frame, _permit: permit })
     }
@@ -44,8 +44,8 @@ mod tests {
 
     use super::*;
 
-    fn frame() -> Arc<Frame> {
-        Arc::new(FrameBuilder::cpu("a").group(&[]).stack("main;work", &[1]).build())
+    fn frame() -> Arc<ProfileFrame> {
+        Arc::new(FrameBuilder::cpu("a").start_series(&[]).stack("main;work", &[1]).build())
     }
 
     #[test]

@@ -12,7 +12,7 @@ use prometheus::Registry;
 
 /// Registers this ingester in the ring (the cluster's member list), so that queriers find it.
 #[async_trait]
-pub trait Registrar: Send + Sync + std::fmt::Debug {
+pub trait RingRegistrar: Send + Sync + std::fmt::Debug {
     /// Registers this ingester in the cluster again, and returns once every new query includes it. Another ingester that closed (sealed)
     /// this ingester's write-ahead log has also removed it from the member list. So the ingester awaits this call before it accepts pushes
     /// into a new log.
@@ -27,10 +27,10 @@ pub trait Registrar: Send + Sync + std::fmt::Debug {
 
 /// The implementation for a single server, which has no cluster to register in. It does nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoRing;
+pub struct NoopRegistrar;
 
 #[async_trait]
-impl Registrar for NoRing {
+impl RingRegistrar for NoopRegistrar {
     async fn register_again(&self) {}
 }
 
@@ -44,7 +44,7 @@ pub struct IngesterDeps {
     /// The catalogs, which list the live blocks and how much of each write-ahead log is stored in them.
     pub catalog: Arc<CatalogStore>,
     /// Registers this ingester in the cluster again after another ingester has considered it dead and closed its write-ahead log.
-    pub registrar: Arc<dyn Registrar>,
+    pub registrar: Arc<dyn RingRegistrar>,
     /// Resolves addresses in query results to function names. With `None`, addresses stay unresolved.
     pub symboliser: Option<Symboliser>,
     /// The source of time for flushes, retries and the dedup window.

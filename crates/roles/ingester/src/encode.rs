@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::LogRange;
-use flamelake_block::partition::{PartitionStream, unmarked_stacks};
+use flamelake_block::partition::{PartitionStream, new_used_stack_flags};
 use flamelake_block::writer::{BlockIdentity, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::SeriesRows;
@@ -79,7 +79,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let mut used_stacks = unmarked_stacks(&*symbols);
+    let mut used_stacks = new_used_stack_flags(&*symbols);
     let mut samples = 0;
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
     let mut stacks = Vec::new();

@@ -61,7 +61,7 @@ pub enum IngesterError {
         tenant: TenantId,
         /// The decoder's error.
         #[source]
-        source: flamelake_pprof::frame::FrameError,
+        source: flamelake_pprof::frame::ProfileFrameError,
     },
     /// The write-ahead log could not be written or read.
     #[error("cannot write or read the write-ahead log")]

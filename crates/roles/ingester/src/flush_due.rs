@@ -127,7 +127,8 @@ fn retain_due(shared: &IngesterState, backlogs: &mut Vec<Backlog>) {
     // Flushing to shorten the write-ahead log begins when the log is half full, and continues until it is a quarter full. It then runs less
     // often and writes larger blocks.
     let journal = shared.half_full_log();
-    let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();
+    let oldest_segments =
+        journal.map(|journal| journal.segments_to_flush(shared.log_bytes_max / 4)).unwrap_or_default();
     let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;
     backlogs.retain(|backlog| {
         let is_old = backlog.age >= shared.config.flush_interval && !backlog.is_waiting;

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::Backoff;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
@@ -204,7 +204,7 @@ impl TenantHead {
         head: &Head,
         log: &str,
         seq: u64,
-        frames: &[impl Borrow<Frame>],
+        frames: &[impl Borrow<ProfileFrame>],
         now: Duration,
         scratch: &mut AppendBuffers,
     ) -> Range<u64> {

@@ -8,15 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LateSegment, LogId, LogStore, OldEpoch, older_epochs,
+    Journal, JournalConfig, JournalEntry, JournalError, LateConfirmedSegment, LogId, LogStore, OldEpoch,
+    open_older_epochs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::Backoff;
 use tracing::{error, info, warn};
 
 use crate::append::NEXT_LOG_WAIT;
-use crate::deps::Registrar;
+use crate::deps::RingRegistrar;
 use crate::error::IngesterError;
 use crate::open_log::LogState;
 use crate::recovery::{load_catalog, replay};
@@ -33,7 +34,7 @@ pub(crate) async fn open_and_maintain(
     logs: Arc<dyn LogStore>,
     ingester: &str,
     config: JournalConfig,
-    registrar: Arc<dyn Registrar>,
+    registrar: Arc<dyn RingRegistrar>,
 ) -> Result<impl Future<Output = ()> + use<>, IngesterError> {
     let keeper = LogKeeper { shared: Arc::clone(shared), logs, ingester: ingester.to_owned(), config, registrar };
     match keeper.open().await {
@@ -58,7 +59,7 @@ struct LogKeeper {
     logs: Arc<dyn LogStore>,
     ingester: String,
     config: JournalConfig,
-    registrar: Arc<dyn Registrar>,
+    registrar: Arc<dyn RingRegistrar>,
 }
 
 impl LogKeeper {
@@ -74,7 +75,7 @@ impl LogKeeper {
     /// still running. The replay closes (seals) that process's log, which makes it open a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
-        let mut later = older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
+        let mut later = open_older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
         for epoch in &later {
             let rows = replay(&self.shared, epoch, 0).await?;
@@ -106,8 +107,8 @@ impl LogKeeper {
             if let Ok(journal) = self.shared.journal() {
                 let error = tokio::select! {
                     biased;
-                    error = journal.failed() => error,
-                    broken = journal.broken() => {
+                    error = journal.wait_until_unwritable() => error,
+                    broken = journal.wait_for_task_failure() => {
                         self.shared.tasks.fail(broken);
                         return std::future::pending().await;
                     }
@@ -134,7 +135,7 @@ impl LogKeeper {
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
         let epoch = OldEpoch::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
-        if let Some(late) = journal.late_segment() {
+        if let Some(late) = journal.late_confirmed_segment() {
             self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "replayed the rest of the sealed write-ahead log");
@@ -145,7 +146,7 @@ impl LogKeeper {
     /// Handles a log segment whose write was never confirmed. If its rows turn out to be in blocks, this remembers its profile ids, so that
     /// retries are recognised. The replay cannot do this reliably, because the ingester that recovered the log may already have deleted the
     /// segment.
-    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateSegment) -> Result<(), IngesterError> {
+    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateConfirmedSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
         let mut in_blocks = false;
@@ -154,7 +155,7 @@ impl LogKeeper {
                 continue;
             }
             in_blocks = true;
-            for header in frames.iter().filter_map(|frame| Frame::peek_header(frame).ok()) {
+            for header in frames.iter().filter_map(|frame| ProfileFrame::peek_header(frame).ok()) {
                 self.shared.dedup.restore(self.shared.dedup_key(tenant, header.service_name, header.id), now);
             }
         }

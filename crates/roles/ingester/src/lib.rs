@@ -38,7 +38,7 @@ mod rpc;
 
 pub use block_builder::BlockBuilder;
 pub use config::IngesterConfig;
-pub use deps::{IngesterDeps, NoRing, Registrar};
+pub use deps::{IngesterDeps, NoopRegistrar, RingRegistrar};
 pub use error::IngesterError;
 pub use rpc::{IngesterRpc, RemoteIngester, ingester_service};
 pub use service::Ingester;

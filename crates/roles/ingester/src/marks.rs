@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_catalog::{CatalogState, Commit, OpenMark};
+use flamelake_catalog::{CatalogState, Commit, OpenLogMark};
 use tracing::debug;
 
 use crate::error::IngesterError;
@@ -44,7 +44,7 @@ pub(crate) async fn acquire(
         state.pushed_at = Some(now);
         MarkGuard(Arc::clone(head))
     };
-    let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log() == Some(log));
+    let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log_name() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
         // Another push may have opened the mark (the catalog entry that directs queries here) while this one waited for the lock.
@@ -54,10 +54,10 @@ pub(crate) async fn acquire(
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
             // Always create a new mark (the catalog entry that directs queries here) instead of reusing one. A commit that closes an
             // existing mark may still be in flight.
-            let mark = shared.catalog.new_mark(log);
+            let mark = shared.catalog.new_open_log_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
-            if let Some(state) = shared.catalog.cached(&head.tenant) {
+            if let Some(state) = shared.catalog.cached_state(&head.tenant) {
                 note_move(shared, head, &state, log, has_recent_rows_of_others(shared, &state, log));
             }
         }
@@ -73,7 +73,7 @@ pub(crate) async fn review(
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
     let _turn = head.mark.turn.lock().await;
-    let state = shared.catalog.load_checked(&head.tenant).await;
+    let state = shared.catalog.load_checking_existence(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     // Read the name of the open log only now. While this task holds the lock `turn`, no push can add a catalog entry (a mark) for a newer
     // log.
@@ -81,7 +81,8 @@ pub(crate) async fn review(
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
     let is_obsolete = |log: &str| !needed.contains(log) && shared.may_close_marks_of(log);
-    let close: Vec<OpenMark> = state.marks.iter().filter(|mark| mark.log().is_some_and(is_obsolete)).cloned().collect();
+    let close: Vec<OpenLogMark> =
+        state.marks.iter().filter(|mark| mark.log_name().is_some_and(is_obsolete)).cloned().collect();
     commit(shared, head, &missing_marks(shared, &state, &needed), &close).await?;
     let next = shared.clock.monotonic() + shared.config.flush_interval;
     head.mark.state.lock().review_at = (!needed.is_empty()).then_some(next);
@@ -105,8 +106,8 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
 /// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or the catalog newly directs queries to
 /// another ingester. Both ingesters may then hold a copy of a retried push.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
-    let other_marks = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
-    let other_marks: BTreeSet<OpenMark> = other_marks.cloned().collect();
+    let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
+    let other_marks: BTreeSet<OpenLogMark> = other_marks.cloned().collect();
     let mut own = head.mark.state.lock();
     if has_moved || !other_marks.is_subset(&own.other_marks) {
         own.moved_at = Some(shared.clock.monotonic());
@@ -145,21 +146,21 @@ fn needed_logs(
     let mut needed = head.uncovered_logs();
     let is_in_use = own.pushes > 0 || own.pushed_at.is_some_and(|at| now < at + shared.config.flush_interval);
     needed.extend(open_log.filter(|_| is_in_use));
-    own.current.take_if(|mark| !state.marks.contains(mark) || mark.log().is_none_or(|log| !needed.contains(log)));
+    own.current.take_if(|mark| !state.marks.contains(mark) || mark.log_name().is_none_or(|log| !needed.contains(log)));
     needed
 }
 
 /// Creates a mark (the catalog entry that directs queries to an ingester) for each of the `logs` that has no mark in the catalog.
-fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenMark> {
-    let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log() == Some(log));
-    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_mark(log)).collect()
+fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenLogMark> {
+    let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
+    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_open_log_mark(log)).collect()
 }
 
 async fn commit(
     shared: &IngesterState,
     head: &TenantHead,
-    open: &[OpenMark],
-    close: &[OpenMark],
+    open: &[OpenLogMark],
+    close: &[OpenLogMark],
 ) -> Result<(), IngesterError> {
     if open.is_empty() && close.is_empty() {
         return Ok(());
@@ -167,7 +168,7 @@ async fn commit(
     let tenant = &head.tenant;
     // A commit that only changes marks (the catalog entries that direct queries to ingesters) cannot conflict with other commits. So every
     // outcome means success.
-    let outcome = shared.catalog.commit(tenant, Commit::for_marks(open, close)).await;
+    let outcome = shared.catalog.commit(tenant, Commit::for_open_log_marks(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

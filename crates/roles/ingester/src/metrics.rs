@@ -1,6 +1,6 @@
 //! The metrics of the ingester.
 
-use flamelake_runtime::metrics::exponential;
+use flamelake_runtime::metrics::exponential_buckets;
 
 flamelake_runtime::metrics! {
     pub(crate) struct Metrics {
@@ -35,7 +35,7 @@ flamelake_runtime::metrics! {
         flush_failures_total: IntCounter = "flamelake_ingester_flush_failures_total",
             "Failed attempts to write rows into a block. They are repeated.";
         flush_seconds: Histogram = "flamelake_ingester_flush_seconds", "Time to write the rows of a tenant into a block and commit it.",
-            buckets exponential(0.005, 4.0, 8);
+            buckets exponential_buckets(0.005, 4.0, 8);
         oldest_unflushed_seconds: IntGauge = "flamelake_ingester_oldest_unflushed_seconds",
             "Age of the oldest row that is not yet in a block, without the rows that wait for ingester.small-flush-interval.";
     }

@@ -6,7 +6,7 @@ use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::{SourceError, execute_cached};
-use flamelake_runtime::query_memory::within_budget;
+use flamelake_runtime::query_memory::run_within_memory_budget;
 
 use crate::error::IngesterError;
 use crate::head::Head;
@@ -29,15 +29,17 @@ pub(crate) async fn answer(
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedSource::new(&source, &names, &results);
-    // This is a closure because `within_budget` may run the query again in a mode that needs less memory.
-    let attempt = || shared.cores.share(request.tenant.clone(), execute_cached(&source, &request.query, &results));
-    let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
+    // This is a closure because `run_within_memory_budget` may run the query again in a mode that needs less memory.
+    let attempt =
+        || shared.cores.run_with_permit(request.tenant.clone(), execute_cached(&source, &request.query, &results));
+    let answer =
+        run_within_memory_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {
         SourceError::Status(status) => status,
         damaged @ SourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
     })?;
-    shared.metrics.sums_computed.inc_by(results.computed_sums());
-    shared.metrics.sums_reused.inc_by(results.reused_sums());
+    shared.metrics.sums_computed.inc_by(results.partition_sum_misses());
+    shared.metrics.sums_reused.inc_by(results.partition_sum_hits());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());

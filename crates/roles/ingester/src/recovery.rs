@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
-use flamelake_catalog::{CatalogState, Commit, OpenMark};
-use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, older_epochs};
+use flamelake_catalog::{CatalogState, Commit, OpenLogMark};
+use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, open_older_epochs};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
 
@@ -77,9 +77,9 @@ pub(crate) async fn recover(
     owner: LogOwner,
 ) -> Result<Vec<OldEpoch>, IngesterError> {
     let started = shared.clock.monotonic();
-    let epochs = older_epochs(logs, ingester, None).await?;
+    let epochs = open_older_epochs(logs, ingester, None).await?;
     if !epochs.is_empty() {
-        shared.catalog.record_existing_log();
+        shared.catalog.record_write_ahead_log_exists();
     }
     let mut existing_logs: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
@@ -244,14 +244,14 @@ pub(crate) async fn replay_segment(
 ) -> Result<u64, IngesterError> {
     let now = shared.clock.monotonic();
     open_tenants(shared, segment).await?;
-    let mut by_tenant: BTreeMap<&TenantId, Vec<Frame>> = BTreeMap::new();
+    let mut by_tenant: BTreeMap<&TenantId, Vec<ProfileFrame>> = BTreeMap::new();
     for entry in &segment.entries {
         let tenant = &entry.tenant;
         let head = shared.open_tenant(tenant).await?;
         if segment.seq <= head.covered_segment(log) {
             continue;
         }
-        let is_new = |frame: &Frame| {
+        let is_new = |frame: &ProfileFrame| {
             shared.dedup.restore(shared.dedup_key(tenant, frame.strings.get(frame.service_name), frame.id), now)
         };
         let frames = entry.frames.iter().filter_map(|bytes| shared.apply.decode(tenant, bytes)).filter(is_new);
@@ -399,7 +399,7 @@ fn note_marks(
     state: &CatalogState,
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
-    for log in theirs.filter_map(OpenMark::log) {
+    for log in theirs.filter_map(OpenLogMark::log_name) {
         // A starting ingester may treat these logs as its own. It lists its logs again after this step, so each is deleted or replayed
         // before its catalog entry (mark) can be closed.
         if owner == LogOwner::Own && shared.needs_marks {
@@ -462,7 +462,7 @@ async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &Block
 
 /// Permanently closes (seals) the write-ahead logs of an ingester, and returns whether any of them still holds rows.
 pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Result<bool, IngesterError> {
-    for epoch in older_epochs(logs, ingester, None).await? {
+    for epoch in open_older_epochs(logs, ingester, None).await? {
         if first_segment_with_rows(&epoch).await?.is_some() {
             return Ok(true);
         }

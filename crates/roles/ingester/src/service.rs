@@ -76,7 +76,7 @@ impl Ingester {
     /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
     /// work afterwards.
     #[boxed]
-    pub async fn finish(&self) -> Result<(), IngesterError> {
+    pub async fn stop_pushes_and_flush(&self) -> Result<(), IngesterError> {
         // Flush most rows first, while the log still accepts the pushes that are in flight.
         flush_all(&self.shared).await?;
         self.stop().await;
@@ -85,12 +85,12 @@ impl Ingester {
         Ok(())
     }
 
-    /// Calls [`finish`](Self::finish), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
+    /// Calls [`stop_pushes_and_flush`](Self::stop_pushes_and_flush), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
     /// blocks.
     #[boxed]
     pub async fn finish_and_delete_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
-        self.finish().await?;
+        self.stop_pushes_and_flush().await?;
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
@@ -106,7 +106,7 @@ impl Ingester {
     /// Drops all state of a tenant that is being erased. Its pushes must already be refused. Returns `false`, and keeps the state, if the
     /// tenant has rows that are not in blocks.
     pub fn forget_tenant(&self, tenant: &TenantId) -> bool {
-        self.shared.results.forget(tenant);
+        self.shared.results.forget_tenant(tenant);
         self.shared.metrics.result_cache_bytes.set(self.shared.results.memory_bytes() as i64);
         self.shared.head.forget(tenant)
     }
@@ -122,7 +122,7 @@ impl Ingester {
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
         for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own) {
             if recovery::has_segments(&self.deps.logs, name).await? {
-                self.recover_peer(name).await?;
+                self.recover_dead_ingester(name).await?;
                 info!(
                     ingester = name,
                     "recovered the write-ahead log that this server wrote under an earlier ring.instance-id"
@@ -138,7 +138,7 @@ impl Ingester {
     /// The rows are held in separate memory, limited to a quarter of this ingester's limit. The call can be repeated, and the dead ingester
     /// may come back meanwhile, because the catalog lets only one process commit each row.
     #[boxed]
-    pub async fn recover_peer(&self, id: &str) -> Result<(), IngesterError> {
+    pub async fn recover_dead_ingester(&self, id: &str) -> Result<(), IngesterError> {
         let own = &self.shared;
         let peer_state = self.peer_state();
         let logs = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
@@ -171,7 +171,7 @@ impl Ingester {
     }
 
     /// Returns when an essential background task has ended unexpectedly, which is a bug.
-    pub async fn failed(&self) -> SupervisorError {
+    pub async fn wait_for_task_failure(&self) -> SupervisorError {
         self.shared.tasks.failed().await
     }
 
@@ -275,7 +275,7 @@ async fn clean(shared: Arc<IngesterState>) {
 async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let _one_at_a_time = shared.purging.lock().await;
     let journal = shared.journal()?;
-    let (log, cut_at) = journal.cut().await?;
+    let (log, cut_at) = journal.start_new_file().await?;
     flush_all(shared).await?;
     let old_logs = delete_covered(shared).await;
     let is_uncovered =
@@ -284,7 +284,9 @@ async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
         return Err(IngesterError::LogNotDeleted { log });
     }
     let open = shared.apply.epochs().into_iter().find(|epoch| epoch.log == log);
-    journal.delete_covered_of(&log, open.map_or(0, |epoch| epoch.last_segment_with_rows(cut_at - 1))).await?;
+    journal
+        .delete_flushed_segments_of_log(&log, open.map_or(0, |epoch| epoch.last_segment_with_rows(cut_at - 1)))
+        .await?;
     let ended = shared.apply.epochs().into_iter().map(|epoch| epoch.log).find(|other| *other != log);
     match ended.or_else(|| old_logs.into_iter().next()) {
         Some(log) => Err(IngesterError::LogNotDeleted { log }),
@@ -305,7 +307,7 @@ async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
             let through = first.map_or(epoch.seq, |first| first.saturating_sub(1).min(epoch.seq));
             let has_ended = first.is_none() && position + 1 < epochs.len();
             let through = if has_ended { through } else { epoch.last_segment_with_rows(through) };
-            match journal.delete_covered_of(&epoch.log, through).await {
+            match journal.delete_flushed_segments_of_log(&epoch.log, through).await {
                 Ok(()) if has_ended => shared.apply.forget_epoch(&epoch.log),
                 Ok(()) => {}
                 Err(error) => {

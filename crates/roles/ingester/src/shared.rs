@@ -11,9 +11,9 @@ use flamelake_journal::{Journal, OldEpoch};
 use flamelake_model::{ProfileId, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::ResultCache;
-use flamelake_runtime::Tasks;
+use flamelake_runtime::BackgroundTasks;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairTurns;
+use flamelake_runtime::fair::FairSemaphore;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -48,13 +48,13 @@ pub(crate) struct IngesterState {
     pub(crate) results: ResultCache,
     pub(crate) clock: SharedClock,
     /// Limits running queries to one per core. Tenants take turns.
-    pub(crate) cores: FairTurns<TenantId>,
+    pub(crate) cores: FairSemaphore<TenantId>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) flush_requested: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
     pub(crate) log: OpenLog,
     /// The background tasks that flush, delete covered logs, and keep a log open.
-    pub(crate) tasks: Tasks,
+    pub(crate) tasks: BackgroundTasks,
     /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
     /// blocks or in this ingester's memory.
     old_logs: Mutex<Vec<Arc<OldEpoch>>>,
@@ -110,12 +110,12 @@ impl IngesterState {
             symboliser: deps.symboliser.clone(),
             results: ResultCache::new(head_bytes_max / RESULTS_SHARE),
             clock: Arc::clone(&deps.clock),
-            cores: FairTurns::one_per_core(),
+            cores: FairSemaphore::one_per_core(),
             metrics,
             flush_requested,
             stopping: CancellationToken::new(),
             log: OpenLog::default(),
-            tasks: Tasks::default(),
+            tasks: BackgroundTasks::default(),
             old_logs: Mutex::default(),
             cleanup_requested: Notify::new(),
             cleaning: tokio::sync::Mutex::default(),
@@ -136,7 +136,7 @@ impl IngesterState {
     /// includes the number of removals that this process has seen. The stored number that distinguishes tenants of the same name cannot be
     /// used, because it is not known yet when logs are replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
-        DedupKey::new(tenant, self.catalog.count_removals(tenant), service_name, id)
+        DedupKey::new(tenant, self.catalog.tenant_erasure_count(tenant), service_name, id)
     }
 
     /// Returns the write-ahead log to which pushes are currently appended.
@@ -147,7 +147,7 @@ impl IngesterState {
     /// Returns the current write-ahead log if its data that is not yet in blocks exceeds half of `log.bytes-max`. Flushing starts at that
     /// point. At the full limit, pushes are refused.
     pub(crate) fn half_full_log(&self) -> Option<Arc<Journal>> {
-        self.journal().ok().filter(|journal| journal.uncovered_bytes() > self.log_bytes_max / 2)
+        self.journal().ok().filter(|journal| journal.unflushed_bytes() > self.log_bytes_max / 2)
     }
 
     /// Adds sealed logs, which are deleted once all their rows are in blocks.

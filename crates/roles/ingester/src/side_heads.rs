@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_journal::{JournalError, LogStore, OldEpoch, older_epochs};
+use flamelake_journal::{JournalError, LogStore, OldEpoch, open_older_epochs};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
@@ -151,7 +151,7 @@ impl SideHeads {
             return Ok(true);
         }
         let pass = side.passes_started.fetch_add(1, Ordering::AcqRel) + 1;
-        let epochs = older_epochs(logs, missing, None).await?;
+        let epochs = open_older_epochs(logs, missing, None).await?;
         if progress.read.keys().any(|log| epochs.iter().all(|epoch| epoch.log_name() != *log)) {
             return Ok(false);
         }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use flamelake_model::{StatusError, TenantId};
-use flamelake_runtime::fair::{FairTurns, Turn};
+use flamelake_runtime::fair::{FairPermit, FairSemaphore};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -18,7 +18,7 @@ type Key = Vec<TenantId>;
 /// The queue that every query passes before it runs.
 #[derive(Debug)]
 pub(crate) struct Admission {
-    running: FairTurns<Key>,
+    running: FairSemaphore<Key>,
     /// Each [`QueryPermit`] holds a clone of this `Arc`, so its reference count shows whether any query is running.
     permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
@@ -36,7 +36,7 @@ struct TenantSlots {
 /// Allows one query to run. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct QueryPermit {
-    _turn: Turn<Key>,
+    _turn: FairPermit<Key>,
     _own: Option<OwnedSemaphorePermit>,
     _counted: Arc<()>,
 }
@@ -66,7 +66,7 @@ impl Drop for WaitGuard<'_> {
 impl Admission {
     pub(crate) fn new(running_max: usize, waiting_max: usize) -> Self {
         Self {
-            running: FairTurns::new(running_max),
+            running: FairSemaphore::new(running_max),
             permits: Arc::default(),
             waiting: Mutex::default(),
             waiting_max,

@@ -1,10 +1,10 @@
 //! Reserves memory in the budget of queries before a result is truncated and rendered. The sizes in this module are estimates.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::PROFILE_READ_FACTOR;
+use flamelake_model::merge::PPROF_MERGE_MEMORY_FACTOR;
 use flamelake_model::tree::Tree;
 use flamelake_rpc::RequestMemory;
-use flamelake_runtime::query_memory::{Charge, within_budget};
+use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budget};
 
 use crate::merge::run_blocking;
 
@@ -23,13 +23,15 @@ const PROFILE_SENT_FACTOR: usize = 10;
 pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
     attempt: impl Fn() -> F,
 ) -> Result<T, StatusError> {
-    Box::pin(within_budget(attempt)).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?
+    Box::pin(run_within_memory_budget(attempt))
+        .await
+        .map_err(|error| StatusError::resource_exhausted(error.to_string()))?
 }
 
 /// A tree, together with the memory charge for drawing it.
 pub(crate) struct ChargedTree {
     tree: Tree,
-    _charge: Charge,
+    _charge: MemoryReservation,
 }
 
 /// The field is private, because a `move` closure that used it directly would capture only the tree, and release the charge too early.
@@ -46,10 +48,10 @@ impl ChargedTree {
     ///
     /// `copies` is the number of times that drawing holds the nodes in memory. It is 2 for a diff, which builds the union of its two trees.
     pub(crate) async fn new(tree: Tree, max_nodes: Option<usize>, copies: usize) -> Result<Self, StatusError> {
-        let charge = Charge::reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
+        let charge = MemoryReservation::reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
         let (drawn, tree, charge) = match tree.len() {
             nodes @ ..COUNTED_NODES_MIN => (nodes.min(max_nodes.unwrap_or(nodes)), tree, charge),
-            _ => run_blocking(move || (tree.count_drawn(max_nodes), tree, charge)).await?,
+            _ => run_blocking(move || (tree.count_nodes_after_truncation(max_nodes), tree, charge)).await?,
         };
         charge_drawing(drawn).await;
         Ok(Self { tree, _charge: charge })
@@ -58,25 +60,25 @@ impl ChargedTree {
 
 /// Charges the memory of a flame graph with this many nodes, until its response has been sent.
 pub(crate) async fn charge_drawing(nodes: usize) {
-    hold_until_sent(Charge::reserve(nodes * DRAWN_NODE_BYTES).await);
+    hold_until_sent(MemoryReservation::reserve(nodes * DRAWN_NODE_BYTES).await);
 }
 
 /// Like [`charge_drawing`], on a thread that cannot wait. If the memory is granted, the caller must [`hold_until_sent`] the charge.
-pub(crate) fn try_charge_drawing(charge: &mut Charge, nodes: usize) -> bool {
+pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -> bool {
     charge.try_add(nodes * DRAWN_NODE_BYTES)
 }
 
 /// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
-pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> Charge {
-    Charge::reserve(encoded.len() * (1 + PROFILE_READ_FACTOR)).await
+pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> MemoryReservation {
+    MemoryReservation::reserve(encoded.len() * (1 + PPROF_MERGE_MEMORY_FACTOR)).await
 }
 
 /// Charges the memory of the response that is built from an encoded profile.
 pub(crate) async fn charge_profile_response(encoded: &[u8]) {
-    hold_until_sent(Charge::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
+    hold_until_sent(MemoryReservation::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
 /// Keeps memory charged until the response has been sent, because the response is encoded after the query has ended.
-pub(crate) fn hold_until_sent(charge: Charge) {
-    RequestMemory::current().hold(charge);
+pub(crate) fn hold_until_sent(charge: MemoryReservation) {
+    RequestMemory::current().keep_query_reservation(charge);
 }

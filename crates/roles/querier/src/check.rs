@@ -8,7 +8,7 @@ mod heatmap;
 mod functions;
 
 use flamelake_config::MaxNodes;
-use flamelake_model::query::{ExemplarKind, GoPgo, SampleFilter, Selection, TimeSeriesQuery};
+use flamelake_model::query::{ExemplarKind, GoPgoOptions, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampMs};
 
@@ -76,7 +76,7 @@ pub(crate) struct CheckedPprof {
     pub(crate) selection: Selection,
     pub(crate) profile_type: ProfileType,
     pub(crate) filter: SampleFilter,
-    pub(crate) go_pgo: Option<GoPgo>,
+    pub(crate) go_pgo: Option<GoPgoOptions>,
     pub(crate) max_nodes: MaxNodes,
 }
 
@@ -141,7 +141,7 @@ impl Checker<'_> {
         let max_nodes = if self.limits.nodes_on_merge_profile {
             self.limits.max_nodes(input.max_nodes)?
         } else {
-            MaxNodes::as_given(input.max_nodes)
+            MaxNodes::without_default_or_max(input.max_nodes)
         };
         let selection = select(profile_type.clone(), &input.label_selector, range)?;
         let go_pgo = input.filter.go_pgo;

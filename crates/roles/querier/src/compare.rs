@@ -13,12 +13,14 @@
 mod side;
 mod slices;
 
-use flamelake_analysis::compare::{CompareOptions, Comparison, ComparisonSetup, Row, Table, compare};
+use flamelake_analysis::compare::{
+    CompareOptions, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable, compare,
+};
 use flamelake_analysis::reading::{Measure, Note};
-use flamelake_analysis::watch::{HISTORY_MS, Subject};
+use flamelake_analysis::watch::{MeasuredResource, REGRESSION_HISTORY_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_runtime::query_memory::{Charge, QueryMemory};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use self::side::SideReader;
 use crate::Querier;
@@ -93,17 +95,21 @@ impl Querier {
         let cost = after
             .profile_types
             .first()
-            .and_then(|id| Subject::from_profile_type(id))
-            .filter(|it| Subject::COSTS.contains(it));
+            .and_then(|id| MeasuredResource::from_profile_type(id))
+            .filter(|it| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(it));
         let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
         let sides = [baseline, candidate];
-        let usual_sample = setup.usual_sample();
-        let mut table = run_blocking(move || Table::new(&[old, new], usual_sample)).await?;
-        let _table_memory = Charge::reserve(table.memory_bytes()).await;
+        let usual_sample = setup.typical_value_per_sample();
+        let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
+        let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            table = reader.read_slices(table, Row::Slice(side)).await?;
+            table = reader.read_slices(table, ComparisonRowKind::Slice(side)).await?;
             table = reader
-                .read_processes(table, Row::Process(side), sides[side].sample_processes(&sides[1 - side]))
+                .read_processes(
+                    table,
+                    ComparisonRowKind::Process(side),
+                    sides[side].choose_processes_to_read(&sides[1 - side]),
+                )
                 .await?;
         }
         // This query only helps to tell the user's own code from libraries. If it fails, for example for lack of memory, function names
@@ -111,7 +117,7 @@ impl Querier {
         if cost.is_some()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
-            table.set_own_code(own_code);
+            table.set_application_functions(own_code);
         }
         // When two versions are compared, the baseline's earlier profiles show how much its cost varies with load alone. They are not
         // needed if the caller states that both versions had the same load.
@@ -119,13 +125,16 @@ impl Querier {
             cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
             setup.history_seconds = Some(0.0);
-            let history =
-                [FunctionSeriesInput { start: first.end - HISTORY_MS, end: first.start - 1, ..first.clone() }];
+            let history = [FunctionSeriesInput {
+                start: first.end - REGRESSION_HISTORY_MS,
+                end: first.start - 1,
+                ..first.clone()
+            }];
             if (1..history[0].end).contains(&history[0].start) {
                 match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
-                        table = earlier.read_slices(table, Row::History).await?;
+                        table = earlier.read_slices(table, ComparisonRowKind::History).await?;
                     }
                     Err(error) => {
                         let text = format!("Its history could not be read, so it is not used: {}.", error.message);
@@ -136,16 +145,16 @@ impl Querier {
         }
         let mut found = run_blocking(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
-        if let Some((function, explanation)) = found.find_lead_mut()
-            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.write_line_filter())).await
+        if let Some((function, explanation)) = found.find_blamed_function_mut()
+            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await
         {
-            explanation.choose_place(&lines);
+            explanation.choose_source_line(&lines);
             found.summary = found.summarise(str::to_owned);
         }
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         found.notes.splice(0..0, missing_data_notes(None, &caller.list_excluded()));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
-        hold_until_sent(Charge::reserve(rows * ROW_BYTES).await);
+        hold_until_sent(MemoryReservation::reserve(rows * ROW_BYTES).await);
         Ok(found)
     }
 
@@ -164,7 +173,7 @@ impl Querier {
 /// instead.
 async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
-    if QueryMemory::current().is_frugal() {
+    if QueryMemoryAccount::current().should_save_memory() {
         Ok((before.await?, after.await?))
     } else {
         futures::try_join!(before, after)

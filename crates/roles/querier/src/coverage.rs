@@ -1,9 +1,9 @@
 //! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
-use flamelake_analysis::reading::{ReadingScope, Readings, Steps};
-use flamelake_model::coverage::{Coverage, CoverageQuery};
-use flamelake_model::process::SampleLabels;
+use flamelake_analysis::reading::{ReadingQueryParams, Readings, TimeSteps};
+use flamelake_model::coverage::{PushCoverage, PushCoverageQuery};
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
@@ -46,13 +46,13 @@ impl Querier {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
-        let mut steps = Steps::new(range, input.step_ms);
+        let mut steps = TimeSteps::new(range, input.step_ms);
         let step_ms = self.cached_hourly_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
         if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
-            steps = Steps::new(range, Some(step_ms));
+            steps = TimeSteps::new(range, Some(step_ms));
         }
-        let mut cell_ms = steps.cell_ms();
-        let mut sample_labels = SampleLabels::default();
+        let mut cell_ms = steps.summary_interval_ms();
+        let mut sample_labels = SampleLabelNames::default();
         let parts = loop {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
@@ -62,13 +62,13 @@ impl Querier {
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
                 Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
-                    steps = Steps::new(range, Some(steps.step_ms().saturating_mul(COARSER)));
+                    steps = TimeSteps::new(range, Some(steps.step_ms().saturating_mul(COARSER)));
                     cell_ms = steps.step_ms();
                 }
                 Err(error) => return Err(error),
             }
         };
-        let scope = ReadingScope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        let scope = ReadingQueryParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
         run_blocking(move || Readings::new(parts, scope)).await
     }
 
@@ -81,23 +81,23 @@ impl Querier {
         caller: &Caller,
         input: &CoverageInput,
         cell_ms: i64,
-        sample_labels: &mut SampleLabels,
-    ) -> Result<Vec<Coverage>, StatusError> {
+        sample_labels: &mut SampleLabelNames,
+    ) -> Result<Vec<PushCoverage>, StatusError> {
         for _ in 0..ROUNDS_MAX {
             let mut all = Vec::new();
-            let mut new_labels = SampleLabels::default();
+            let mut new_labels = SampleLabelNames::default();
             for selection in &input.selections {
-                let query = CoverageQuery {
+                let query = PushCoverageQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // `Readings::new` expects the label `SAMPLED_BY` last. Its value says which share of the profiles a sampling rule has
+                    // `Readings::new` expects the label `SAMPLING_RULE` last. Its value says which share of the profiles a sampling rule has
                     // kept.
-                    group_by: [&input.group_by[..], &[label_name::SAMPLED_BY.to_owned()]].concat(),
+                    group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
                     may_pool: input.may_pool,
                 };
-                let mut answer: Coverage = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                let mut answer: PushCoverage = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

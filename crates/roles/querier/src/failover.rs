@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member, QueryTargets};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, IngestersForQueries};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::Backoff;
@@ -30,7 +30,7 @@ const FAILOVER_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 #[derive(Clone)]
 pub(crate) struct FailoverDeadline {
     /// Lists the current ingesters and, for each, the other ingesters that can answer from its log.
-    pub(crate) ring: Arc<dyn QueryTargets>,
+    pub(crate) ring: Arc<dyn IngestersForQueries>,
     /// The version of the cluster's member list with which the query was planned.
     pub(crate) epoch: u64,
     pub(crate) clock: SharedClock,
@@ -54,7 +54,7 @@ impl FailoverDeadline {
     /// soon as the ingester leaves the cluster.
     pub(crate) async fn query(
         &self,
-        member: &Member<dyn IngesterQueryApi>,
+        member: &ClusterMemberHandle<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         tokio::select! {
@@ -71,7 +71,7 @@ impl FailoverDeadline {
 
     async fn retry_until_deadline(
         &self,
-        member: &Member<dyn IngesterQueryApi>,
+        member: &ClusterMemberHandle<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
@@ -98,7 +98,7 @@ impl FailoverDeadline {
     /// only one of the answers.
     async fn query_or_fail_over(
         &self,
-        member: &Member<dyn IngesterQueryApi>,
+        member: &ClusterMemberHandle<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialAnswer, StatusError> {
         let is_unavailable = |answer: &Result<_, StatusError>| {
@@ -144,7 +144,7 @@ impl FailoverDeadline {
     /// Asks other ingesters in turn to answer from the log of `member`. Returns the result of the first that can, or `None` if none can.
     async fn query_stand_ins(
         &self,
-        member: &Member<dyn IngesterQueryApi>,
+        member: &ClusterMemberHandle<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
@@ -179,7 +179,7 @@ fn cannot_stand_in(code: ErrorCode) -> bool {
 
 /// Queries the ingester, and retries once if it is unreachable, because the connection may have been stale.
 pub(crate) async fn query_with_retry(
-    member: &Member<dyn IngesterQueryApi>,
+    member: &ClusterMemberHandle<dyn IngesterQueryApi>,
     request: &IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {
     match member.api.query(request.clone()).await {

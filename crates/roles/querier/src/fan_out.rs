@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterSet, QueryTargets, StoreGatewayApi};
+use flamelake_api::roles::{IngesterSet, IngestersForQueries, StoreGatewayApi};
 use flamelake_catalog::{CatalogState, LogRange};
-use flamelake_model::merge::Bounds;
+use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
@@ -56,7 +56,7 @@ impl ReplanCause {
 #[derive(Clone)]
 pub(crate) struct FanOut {
     pub(crate) catalog: Arc<dyn Catalog>,
-    pub(crate) ingesters: Arc<dyn QueryTargets>,
+    pub(crate) ingesters: Arc<dyn IngestersForQueries>,
     pub(crate) gateways: Arc<dyn StoreGatewayApi>,
     /// The value of `querier.partial-results`.
     pub(crate) partial: bool,
@@ -91,7 +91,8 @@ impl FanOut {
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         // Most size limits are checked during the merge. The rest can only be checked on the final result.
-        Bounds::for_memory_limit(flamelake_runtime::memory::limit()).check_final(&answer.result)?;
+        ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
+            .check_final(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
         if !answer.stats.excluded.is_empty() {

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{Member, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
+use flamelake_api::roles::{ClusterMemberHandle, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use tracing::{debug, warn};
@@ -46,7 +46,7 @@ struct Request {
 
 /// The blocks that are requested from one store-gateway.
 struct Group {
-    member: Member<dyn StoreGatewayApi>,
+    member: ClusterMemberHandle<dyn StoreGatewayApi>,
     blocks: Vec<String>,
     /// The estimated number of rows to read from these blocks. [`Traffic`] has already added it to the load of the store-gateway.
     expected_work: u64,
@@ -74,7 +74,7 @@ impl Attempts {
 /// The answers for a set of blocks. Each block is either in exactly one part, or is listed as unanswered.
 #[derive(Default)]
 struct Answers {
-    parts: Vec<(PartialAnswer, Charge)>,
+    parts: Vec<(PartialAnswer, MemoryReservation)>,
     /// One note for each set of blocks that no store-gateway has served.
     unanswered: Vec<String>,
 }
@@ -97,7 +97,7 @@ impl ShardedGateways {
     }
 
     /// Returns the store-gateways that are left to try for a block, in the order of the ring.
-    fn candidates(&self, block: &str, attempts: &Attempts) -> Vec<Member<dyn StoreGatewayApi>> {
+    fn candidates(&self, block: &str, attempts: &Attempts) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let untried = self.members.for_block(block).into_iter().filter(|member| !attempts.names.contains(&member.name));
         untried.take(GATEWAYS_MAX.saturating_sub(attempts.names.len())).collect()
     }
@@ -200,7 +200,7 @@ impl ShardedGateways {
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
         };
-        query.query.limit_whole_trees(|bytes| bytes / calls);
+        query.query.limit_complete_tree_bytes(|bytes| bytes / calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from the next one");

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use flamelake_api::types::v1;
-use flamelake_model::heatmap::{Dot, DotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDots, HeatmapQuery};
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::check::CheckedHeatmap;
@@ -81,7 +81,7 @@ impl Rows {
 struct Slot<'a> {
     counts: [i32; ROWS],
     /// The dot with the largest value in each cell, which becomes its exemplar.
-    best: [Option<&'a Dot>; ROWS],
+    best: [Option<&'a HeatmapDot>; ROWS],
 }
 
 fn slots(group: &HeatmapDots, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::HeatmapSlot> {
@@ -112,7 +112,7 @@ fn slots(group: &HeatmapDots, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::
 }
 
 /// Returns the end of the slot that contains a dot. Dots before the start of the range belong to the first slot.
-fn right_edge(dot: &Dot, query: &HeatmapQuery) -> TimestampMs {
+fn right_edge(dot: &HeatmapDot, query: &HeatmapQuery) -> TimestampMs {
     let start_ms = i128::from(query.selection.range.start().0);
     let step = i128::from(query.step_ms.max(1));
     let after_start = i128::from(dot.key.time.to_ms().0) - start_ms;
@@ -121,7 +121,7 @@ fn right_edge(dot: &Dot, query: &HeatmapQuery) -> TimestampMs {
     TimestampMs(i64::try_from(start_ms + slot * i128::from(query.step_ms)).unwrap_or(i64::MAX))
 }
 
-fn exemplar(dot: &Dot, kind: DotKind) -> v1::Exemplar {
+fn exemplar(dot: &HeatmapDot, kind: HeatmapDotKind) -> v1::Exemplar {
     let mut exemplar = v1::Exemplar {
         timestamp: dot.key.time.to_ms().0,
         value: dot.value,
@@ -129,8 +129,8 @@ fn exemplar(dot: &Dot, kind: DotKind) -> v1::Exemplar {
         ..v1::Exemplar::default()
     };
     match kind {
-        DotKind::Profile => exemplar.profile_id = dot.key.profile_id.to_string(),
-        DotKind::Span => {
+        HeatmapDotKind::Profile => exemplar.profile_id = dot.key.profile_id.to_string(),
+        HeatmapDotKind::Span => {
             exemplar.span_id = hex::encode(dot.key.span_id.to_le_bytes());
             if dot.key.trace_id != [0; 16] {
                 exemplar.trace_id = hex::encode(dot.key.trace_id);

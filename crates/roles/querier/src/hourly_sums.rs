@@ -37,7 +37,7 @@ impl HourlySums {
     pub(crate) fn from_catalogs(states: impl IntoIterator<Item = Arc<CatalogState>>) -> Self {
         let mut blocks = Vec::new();
         for state in states {
-            blocks.extend(state.blocks.values().filter(|block| block.is_hourly && block.profiles() > 0).cloned());
+            blocks.extend(state.blocks.values().filter(|block| block.is_hourly && block.profile_count() > 0).cloned());
         }
         Self(blocks)
     }
@@ -121,14 +121,16 @@ impl HourlySums {
             return Some(text + ". This query needs single profiles, so it leaves the sums out.");
         }
         text += ", without span ids. Ranges and steps are widened to whole hours.";
-        let matchers =
-            selector.matchers().iter().filter(|matcher| blocks.iter().any(|block| block.may_lack_label_of(matcher)));
+        let matchers = selector
+            .matchers()
+            .iter()
+            .filter(|matcher| blocks.iter().any(|block| block.may_lack_label_of_matcher(matcher)));
         if let Some(names) = list(matchers.map(|matcher| matcher.name())) {
             text += &format!(
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."
             );
         }
-        let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLED_BY);
+        let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLING_RULE);
         if let Some(names) = list(groups.filter(|name| blocks.iter().any(|block| block.may_lack_label(name)))) {
             text +=
                 &format!(" Sums that were made without the label {names} are in the group that has no value for it.");
@@ -139,12 +141,12 @@ impl HourlySums {
 
 /// Returns a selector that matches only single profiles.
 pub(crate) fn without_hourly_sums(selector: &Selector) -> Selector {
-    selector.clone().with_equal(label_name::HOURLY, "")
+    selector.clone().with_equal(label_name::HOURLY_SUM_WEIGHT, "")
 }
 
 /// Whether a selector can match hourly sums. It is false for the result of [`without_hourly_sums`].
 pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
-    selector.admits(label_name::HOURLY, "100")
+    selector.may_match_label(label_name::HOURLY_SUM_WEIGHT, "100")
 }
 
 /// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.

@@ -22,12 +22,12 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use flamelake_api::flamebearer::Document;
+use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_api::types::v1 as types;
-use flamelake_model::stack_filter::{StackFilter, write_term};
+use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
 use flamelake_rpc::{HttpError, Tenancy};
-use flamelake_wire::parameters::{SampleParameters, from_pairs};
+use flamelake_wire::parameters::{SampleParameters, parameters_from_pairs};
 use http::{HeaderMap, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -39,7 +39,7 @@ use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{Answer, Caller};
+use crate::service::{AnswerWithExclusions, Caller};
 use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -53,7 +53,7 @@ struct Routes {
 
 impl Querier {
     /// Returns the plain HTTP routes of the public port.
-    pub fn http(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
         let routes = Arc::new(Routes { querier: self.clone(), tenancy });
         // This route compresses its response itself, so it bypasses the compression layer.
         let packed = Router::new().route("/api/v1/pgo/go", get(pgo::go)).with_state(Arc::clone(&routes));
@@ -71,7 +71,7 @@ impl Querier {
             .route("/api/v1/readings/why-empty", get(overview::why_empty))
             .route("/api/v1/tenant_limits", get(tenant_limits))
             .route("/api/v1/traces", get(overview::trace))
-            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress))
+            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress_large_responses))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(routes)
             .merge(packed)
@@ -97,7 +97,7 @@ impl Params {
     }
 
     fn read<T: Default + Serialize + DeserializeOwned>(&self) -> T {
-        from_pairs(&self.0)
+        parameters_from_pairs(&self.0)
     }
 
     fn get(&self, name: &str) -> &str {
@@ -115,7 +115,7 @@ impl Params {
             .0
             .iter()
             .filter(|(name, _)| StackFilter::is_keyword(name))
-            .map(|(name, value)| write_term(name, value));
+            .map(|(name, value)| format_filter_term(name, value));
         SampleFilterInput {
             profile_ids: profile_id,
             span_ids: span_id,
@@ -177,7 +177,7 @@ fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs),
 
 async fn tenant_limits(State(routes): State<Arc<Routes>>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenants = routes.tenancy.tenants(&headers)?;
-    let limits = routes.querier.tenant_limits(tenants.exactly_one("limits")?);
+    let limits = routes.querier.tenant_limits(tenants.single_for_read("limits")?);
     Ok(Json(about::limits(&limits)).into_response())
 }
 
@@ -233,12 +233,18 @@ async fn render(
             Box::pin(ungrouped)
         )
     };
-    let Answer { value: (graph, points, ungrouped), excluded } = Box::pin(querier.run(&caller, "render", all)).await?;
+    let AnswerWithExclusions { value: (graph, points, ungrouped), excluded } =
+        Box::pin(querier.run(&caller, "render", all)).await?;
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
-        Ok(Document::single(graph, &query.profile_type, axis.timeline(ungrouped.as_ref().unwrap_or(&points))?, groups))
+        Ok(FlamebearerDocument::from_flame_graph(
+            graph,
+            &query.profile_type,
+            axis.timeline(ungrouped.as_ref().unwrap_or(&points))?,
+            groups,
+        ))
     };
-    json(Answer { value: document, excluded }).await
+    json(AnswerWithExclusions { value: document, excluded }).await
 }
 
 async fn render_diff(
@@ -259,7 +265,7 @@ async fn render_diff(
     let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, &params);
     let right_input = stacktraces(&right, params.range(["rightFrom", "rightUntil"], HOUR_MS, now)?, &params);
     let graph = Box::pin(querier.run(&caller, "render-diff", querier.diff(&caller, &left_input, &right_input))).await?;
-    json(graph.map(|graph| move || Ok(Document::double(graph, &left.profile_type)))).await
+    json(graph.map(|graph| move || Ok(FlamebearerDocument::from_diff(graph, &left.profile_type)))).await
 }
 
 /// Lists the values of a label. For `__name__`, it lists the profile type ids. The range defaults to the last hour.
@@ -305,24 +311,24 @@ fn label_query_params(params: &Params, querier: &Querier) -> Result<(i64, i64, V
 }
 
 /// Builds and serialises a document on a blocking thread, so that it does not delay other connections.
-async fn json<T, F>(document: Answer<F>) -> Result<Response, HttpError>
+async fn json<T, F>(document: AnswerWithExclusions<F>) -> Result<Response, HttpError>
 where
     T: Serialize,
     F: FnOnce() -> Result<T, StatusError> + Send + 'static,
 {
-    let Answer { value: build, excluded } = document;
+    let AnswerWithExclusions { value: build, excluded } = document;
     let written = run_blocking(move || {
         let document = build()?;
         serde_json::to_vec(&document).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
     });
     let value = written.await??;
-    Ok(answer(Answer { value, excluded }, |bytes| {
+    Ok(answer(AnswerWithExclusions { value, excluded }, |bytes| {
         ([(header::CONTENT_TYPE, "application/json")], bytes).into_response()
     }))
 }
 
 /// Builds a response, and adds a header that lists the excluded data if the answer is partial.
-fn answer<T>(answer: Answer<T>, respond: impl FnOnce(T) -> Response) -> Response {
+fn answer<T>(answer: AnswerWithExclusions<T>, respond: impl FnOnce(T) -> Response) -> Response {
     let mut response = respond(answer.value);
     if let Some(value) = partial_header(&answer.excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);

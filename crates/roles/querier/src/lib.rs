@@ -48,5 +48,5 @@ mod metrics;
 pub use config::QuerierConfig;
 pub use error::QuerierError;
 pub use gateways::ShardedGateways;
-pub use overview::FindingSource;
+pub use overview::ServiceFindingsCallback;
 pub use service::{Querier, QuerierDeps};

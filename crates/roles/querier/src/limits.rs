@@ -54,7 +54,7 @@ impl QueryLimits {
         Self {
             lookback,
             retention: limits.total_retention(),
-            hourly_after: limits.hourly_after().unwrap_or_default(),
+            hourly_after: limits.age_for_hourly_sums().unwrap_or_default(),
             length: if covers_all { Duration::ZERO } else { limits.max_query_length },
             samples: limits.max_query_samples,
             nodes_default: limits.max_flamegraph_nodes_default,

@@ -19,7 +19,7 @@ pub(crate) enum MarkedIngesters {
 impl MarkedIngesters {
     pub(crate) fn from_catalog(state: &CatalogState) -> Self {
         let owned = |names: BTreeSet<&str>| Self::Known(names.into_iter().map(str::to_owned).collect());
-        state.marked_ingesters().map_or(Self::Unknown, owned)
+        state.ingesters_with_unflushed_rows().map_or(Self::Unknown, owned)
     }
 
     /// Returns a test of whether a query must be sent to the ingester of a given name. `marking` lists the `members` that announce their

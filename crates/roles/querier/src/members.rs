@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
@@ -13,7 +13,7 @@ use crate::merge::{gather, merge};
 /// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
-    pub(crate) members: Vec<Member<dyn IngesterQueryApi>>,
+    pub(crate) members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
     /// The ingesters that record a mark in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog
     /// has no mark for it.
     pub(crate) marking: BTreeSet<String>,
@@ -42,7 +42,7 @@ impl AllIngesters {
         }
         let mut shared = request.clone();
         // The query limits the total size of the complete call trees that may be sent. Give each ingester an equal part of that limit.
-        shared.query.limit_whole_trees(|bytes| bytes / asked.len());
+        shared.query.limit_complete_tree_bytes(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // Each ingester needs the watermarks (the last segments that are in blocks) of its own logs only. If there is just one

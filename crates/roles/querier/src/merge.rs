@@ -1,10 +1,10 @@
 //! Merges partial answers, and moves CPU-bound work off the async threads.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::Merger;
+use flamelake_model::merge::QueryResultMerger;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_pprof::PprofSum;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::error::QuerierError;
 
@@ -13,10 +13,10 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
-    let mut merger = Merger::<PprofSum>::new(query, flamelake_runtime::memory::limit());
+    let mut merger = QueryResultMerger::<PprofSum>::new(query, flamelake_runtime::memory::memory_limit_bytes());
     let is_quick = parts.is_empty() || merger.is_cheap_to_add(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
-    let charge = Charge::reserve(held + merger.bytes_to_add(&parts)).await;
+    let charge = MemoryReservation::reserve(held + merger.estimate_bytes_to_add(&parts)).await;
     let merge = move || {
         let _charge = charge;
         parts.into_iter().try_for_each(|part| merger.add(part))?;
@@ -36,9 +36,9 @@ pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>
 /// Awaits a call and charges the size of its result to the memory budget.
 pub(crate) async fn await_and_charge(
     call: impl Future<Output = Result<PartialAnswer, StatusError>>,
-) -> Result<(PartialAnswer, Charge), StatusError> {
+) -> Result<(PartialAnswer, MemoryReservation), StatusError> {
     let part = call.await?;
-    let charge = Charge::reserve(part.result.memory_bytes()).await;
+    let charge = MemoryReservation::reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::meter::Meter;
+use flamelake_api::roles::meter::UsageMeter;
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{TenantId, label_name};
@@ -14,12 +14,12 @@ const OWN_METHODS: [&str; 2] = ["Findings", "RecordingRule"];
 
 tokio::task_local! {
     /// The meter of the request that this task serves, and when the request began.
-    static CURRENT: (Arc<Meter>, i64);
+    static CURRENT: (Arc<UsageMeter>, i64);
 }
 
 /// Runs a call and adds it to the usage of its tenants. If it has several tenants, its duration is split equally among them.
 pub(crate) async fn run_metered<T>(
-    meter: &Arc<Meter>,
+    meter: &Arc<UsageMeter>,
     clock: &SharedClock,
     tenants: &[TenantId],
     method: &str,
@@ -34,7 +34,7 @@ pub(crate) async fn run_metered<T>(
     let part_ms =
         (clock.monotonic().saturating_sub(started).as_secs_f64() * 1000.0 / tenants.len() as f64).round() as u64;
     for tenant in tenants {
-        meter.count(now_ms, tenant, "", |work| {
+        meter.record_usage(now_ms, tenant, "", |work| {
             work.queries += 1;
             work.query_ms += part_ms;
         });
@@ -53,7 +53,7 @@ pub(crate) fn count_rows(tenant: &TenantId, query: &PartialQuery, stats: &QueryS
     let service = named.map_or("", |matcher| matcher.value());
     let rows = stats.samples + stats.profiles;
     if rows > 0 {
-        let _ =
-            CURRENT.try_with(|(meter, now_ms)| meter.count(*now_ms, tenant, service, |work| work.query_rows += rows));
+        let _ = CURRENT
+            .try_with(|(meter, now_ms)| meter.record_usage(*now_ms, tenant, service, |work| work.query_rows += rows));
     }
 }

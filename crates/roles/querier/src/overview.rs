@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Release};
-use flamelake_analysis::overview::level::Level;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic, title_of};
+use flamelake_analysis::overview::level::UsualLevel;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic, measurement_display_name};
 use flamelake_analysis::overview::{KindCost, KindOverview, LabelCosts, Lead, Overview};
 use flamelake_analysis::reading::Note;
 use flamelake_analysis::report::GroupRow;
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use futures::future::{BoxFuture, try_join_all};
 
@@ -33,7 +33,7 @@ const SHARE_MIN: f64 = 0.001;
 
 /// A callback that takes a list of tenants and a service name. It returns the unresolved findings of that service, such as regressions and
 /// leaks, and its newest releases.
-pub type FindingSource = Arc<
+pub type ServiceFindingsCallback = Arc<
     dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<(Vec<Finding>, Vec<Release>), StatusError>>
         + Send
         + Sync,
@@ -57,7 +57,7 @@ impl Querier {
         selector: &str,
         start: i64,
         end: i64,
-        findings: &FindingSource,
+        findings: &ServiceFindingsCallback,
     ) -> Result<Overview, StatusError> {
         let selection = self.check_selection(caller, selector, start, end).await?;
         let mut overview = Overview { from_ms: start, until_ms: end, ..Overview::default() };
@@ -137,7 +137,7 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<No
 
 /// Reads the part of the overview for one kind of measurement: its series, its deviations, and its costs by endpoint and pod.
 async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
-    let pod_label = source.find_label(Meaning::list_names(&Meaning::PROCESS_NAMES));
+    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS));
     let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();
@@ -167,7 +167,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     }
     let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
     let describe = |label: &String| {
-        let title = title_of(&source.kind.name);
+        let title = measurement_display_name(&source.kind.name);
         Note::new(
             "filter_left_out",
             format!("{title} profiles have no label {label}, so that filter does not apply to them."),
@@ -183,8 +183,8 @@ async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],
     step_ms: i64,
-) -> Result<(Option<Level>, KindProfiles<'a>), StatusError> {
-    let level_of = |points: &[(i64, f64)]| Level::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
+) -> Result<(Option<UsualLevel>, KindProfiles<'a>), StatusError> {
+    let level_of = |points: &[(i64, f64)]| UsualLevel::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
         let yesterday = source.within(start - DAY_MS, end - DAY_MS);

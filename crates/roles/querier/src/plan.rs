@@ -6,11 +6,11 @@ mod summarised;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
-use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, NamedServices, PartitionList, Ulid};
-use flamelake_model::heatmap::DotKind;
+use flamelake_api::roles::{IngesterQuery, LogWatermark, StoreGatewayQuery};
+use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, SelectorServices, Ulid};
+use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
 
@@ -48,7 +48,7 @@ impl Catalog for CatalogStore {
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
-        self.cached(tenant)
+        self.cached_state(tenant)
     }
 
     async fn partition_list(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
@@ -105,8 +105,9 @@ impl Plan {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
                 // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection().selector;
-                let lost =
-                    Vec::from_iter(selector.matchers().iter().filter(|matcher| block.may_lack_label_of(matcher)));
+                let lost = Vec::from_iter(
+                    selector.matchers().iter().filter(|matcher| block.may_lack_label_of_matcher(matcher)),
+                );
                 if lost.is_empty() {
                     blocks.push(ulid.to_string());
                 } else if block.hourly_labels.is_none() {
@@ -123,7 +124,8 @@ impl Plan {
                 summarised.extend(block.summary.as_ref().map(|_| Arc::clone(block)));
             }
         }
-        let watermarks = state.covered.iter().map(|(log, through)| Watermark { log: log.clone(), through: *through });
+        let watermarks =
+            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through });
         let ingesters = IngesterQuery {
             tenant: tenant.clone(),
             catalog_version: state.version,
@@ -206,10 +208,10 @@ fn reads_samples(query: &PartialQuery) -> bool {
         | PartialQuery::Pprof { .. }
         | PartialQuery::FunctionSeries(_) => true,
         PartialQuery::TimeSeries(series) => series.filter.drops_stacks(),
-        PartialQuery::Heatmap(heatmap) => heatmap.kind == DotKind::Span,
+        PartialQuery::Heatmap(heatmap) => heatmap.kind == HeatmapDotKind::Span,
         _ => false,
     };
-    by_kind || !IdMatcher::from_selector(&query.selection().selector).is_empty()
+    by_kind || !SampleIdMatcher::from_selector(&query.selection().selector).is_empty()
 }
 
 /// The conditions under which a block may hold rows that match the query.
@@ -218,7 +220,7 @@ struct BlockFilter<'a> {
     to: TimestampNs,
     type_id: Option<String>,
     selection: &'a Selection,
-    services: NamedServices<'a>,
+    services: SelectorServices<'a>,
     work: Work,
 }
 
@@ -229,17 +231,17 @@ impl<'a> BlockFilter<'a> {
         // A query for push times must also find profiles without samples. The catalog does not list their types, so do not filter blocks by
         // type.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
-        let services = NamedServices::from_selector(&selection.selector);
+        let services = SelectorServices::from_selector(&selection.selector);
         let work = Work::of(query);
         Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
     }
 
     fn may_match(&self, block: &BlockMeta) -> bool {
-        if !self.overlaps(block.min_time_ns, block.max_time_ns) || !self.services.may_be_in(block) {
+        if !self.overlaps(block.min_time_ns, block.max_time_ns) || !self.services.may_be_in_block(block) {
             return false;
         }
         match &block.summary {
-            Some(summary) => self.type_id.as_ref().is_none_or(|id| summary.filter.may_have_type(id)),
+            Some(summary) => self.type_id.as_ref().is_none_or(|id| summary.filter.may_have_profile_type(id)),
             None => block
                 .partitions
                 .iter()
@@ -251,7 +253,7 @@ impl<'a> BlockFilter<'a> {
     fn selects(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64) -> bool {
         self.overlaps(min_ns, max_ns)
             && self.has_type(types)
-            && self.selection.selector.admits(label_name::SERVICE_NAME, service)
+            && self.selection.selector.may_match_label(label_name::SERVICE_NAME, service)
     }
 
     /// Counts the samples or profiles of the matching partitions that the catalog lists.

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ProfileReads, Urgency};
-use flamelake_model::coverage::Coverage;
-use flamelake_model::process::SampleLabels;
+use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_model::coverage::PushCoverage;
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
-use crate::service::{Answer, Caller, ResultPayload};
+use crate::service::{AnswerWithExclusions, Caller, ResultPayload};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -25,12 +25,12 @@ impl ResultPayload for PartialResult {
 }
 
 #[async_trait]
-impl ProfileReads for Querier {
+impl ProfileQueryRunner for Querier {
     async fn read(
         &self,
         tenant: &TenantId,
         mut query: PartialQuery,
-        urgency: Urgency,
+        urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, query.selection_mut()).await?;
@@ -42,15 +42,15 @@ impl ProfileReads for Querier {
         tenant: &TenantId,
         mut selection: Selection,
         cell_ms: i64,
-        urgency: Urgency,
-    ) -> Result<(Coverage, SampleLabels), StatusError> {
+        urgency: QueryPriority,
+    ) -> Result<(PushCoverage, SampleLabelNames), StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
-        let mut sample_labels = SampleLabels::default();
+        let mut sample_labels = SampleLabelNames::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
-        Ok((parts.pop().unwrap_or_else(|| Coverage::new(cell_ms)), sample_labels))
+        Ok((parts.pop().unwrap_or_else(|| PushCoverage::new(cell_ms)), sample_labels))
     }
 }
 
@@ -66,16 +66,16 @@ impl Querier {
     async fn run_complete<T: Send>(
         &self,
         caller: &Caller,
-        urgency: Urgency,
+        urgency: QueryPriority,
         call: impl Future<Output = Result<T, StatusError>> + Send,
     ) -> Result<T, StatusError> {
         for _ in 0..YIELD_PAUSES_MAX {
-            if urgency == Urgency::Interactive || self.is_idle() {
+            if urgency == QueryPriority::Interactive || self.is_idle() {
                 break;
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let Answer { value, excluded } = self.run(caller, "Findings", call).await?;
+        let AnswerWithExclusions { value, excluded } = self.run(caller, "Findings", call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

@@ -3,14 +3,14 @@
 mod tables;
 
 use flamelake_analysis::money::Prices;
-use flamelake_analysis::reading::{Note, ReadingScope, Readings, Steps};
+use flamelake_analysis::reading::{Note, ReadingQueryParams, Readings, TimeSteps};
 use flamelake_analysis::report::Report;
-use flamelake_analysis::totals::Totals;
-use flamelake_analysis::weighted_tree::CallLimits;
+use flamelake_analysis::totals::FilteredReadings;
+use flamelake_analysis::weighted_tree::CallListLimits;
 use flamelake_model::function_series::{FunctionSeriesQuery, FunctionValue};
-use flamelake_model::process::SampleLabels;
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_wire::parameters::Part;
 
 use self::tables::TableReader;
@@ -77,8 +77,8 @@ struct CheckedReadings<'a> {
 }
 
 impl CheckedReadings<'_> {
-    fn call_limits(&self) -> CallLimits {
-        CallLimits { depth: self.input.depth, rows: self.max_nodes.unwrap_or(usize::MAX) }
+    fn call_limits(&self) -> CallListLimits {
+        CallListLimits { depth: self.input.depth, rows: self.max_nodes.unwrap_or(usize::MAX) }
     }
 }
 
@@ -112,7 +112,7 @@ impl Querier {
     async fn report(&self, caller: &Caller, checked: &CheckedReadings<'_>) -> Result<Report, StatusError> {
         let CheckedReadings { input, query, .. } = checked;
         let step_ms = (input.has_steps() && input.is_step_given).then_some(query.step_ms);
-        check_points(Steps::new(query.selection.range, step_ms).count() as i128)?;
+        check_points(TimeSteps::new(query.selection.range, step_ms).count() as i128)?;
         let StoredSelections { selections, is_stored, notes } =
             self.resolve_types(caller, &input.query.profile_type, &query.selection).await?;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
@@ -126,7 +126,7 @@ impl Querier {
         let unweighted = ResolvedSelection::unweighted(self, caller, &selections, &query.filter);
         let mut tables = TableReader::new(checked, weighted, unweighted, input.has_steps().then(|| readings.steps()));
         let (samples, _charges) = tables.read_kept_samples(&unit).await?;
-        let totals = Totals { samples, readings };
+        let totals = FilteredReadings { samples, readings };
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = Report::new(ids, unit, range, totals.total());
@@ -136,12 +136,12 @@ impl Querier {
             report.profile_types.clear();
         }
         report.notes = totals.notes();
-        report.notes.extend(totals.filter_note().filter(|_| query.filter.call_site.is_empty()));
+        report.notes.extend(totals.stack_filter_note().filter(|_| query.filter.call_site.is_empty()));
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let own_input = (*input).clone();
         let group_by = query.group_by.clone();
         let add_groups =
-            move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_round());
+            move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_push_interval());
         let (report, steps_per_round) = run_blocking(add_groups).await?;
         let mut report = report?;
         tables.add_functions(&mut report, steps_per_round).await?;
@@ -150,7 +150,7 @@ impl Querier {
         if let Some(prices) = self.prices(caller) {
             report.apply_prices(&prices);
         }
-        hold_until_sent(Charge::reserve(response_bytes(&report)).await);
+        hold_until_sent(MemoryReservation::reserve(response_bytes(&report)).await);
         Ok(report)
     }
 }
@@ -158,7 +158,7 @@ impl Querier {
 /// Adds the time series of the whole selection to the report, and one row per group with that group's time series.
 fn with_groups(
     mut report: Report,
-    totals: &Totals,
+    totals: &FilteredReadings,
     group_by: &[String],
     input: &ReadingsInput,
 ) -> Result<Report, StatusError> {
@@ -192,10 +192,10 @@ fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
     let FunctionSeriesInput { profile_type, end, .. } = &input.query;
     let profile_type = presumed_type(profile_type)?;
     let unit = profile_type.sample_unit.clone();
-    let steps = Steps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
+    let steps = TimeSteps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
     let nothing = Readings::new(
         Vec::new(),
-        ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() },
+        ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabelNames::default() },
     );
     Ok(Report::new(Vec::new(), unit, (*end, *end), nothing.total()))
 }

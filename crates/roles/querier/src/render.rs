@@ -6,7 +6,7 @@ use flamelake_api::querier::v1;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
-use flamelake_pprof::{Coverage, PprofBuilder, PprofMeta, finish_encoded};
+use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMeta, append_metadata_to_encoded};
 use prost::Message as _;
 
 use crate::error::QuerierError;
@@ -27,7 +27,7 @@ pub(crate) enum ProfileConsumer {
 }
 
 impl ProfileConsumer {
-    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> PprofMeta {
+    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> PprofMeta {
         match self {
             Self::Program => PprofMeta::for_api_query(profile_type, end),
             Self::File => PprofMeta::for_file(profile_type, end, coverage),
@@ -39,7 +39,7 @@ impl ProfileConsumer {
 /// a name.
 pub(crate) fn truncate(mut builder: PprofBuilder, max_nodes: usize, reader: ProfileConsumer) -> PprofBuilder {
     if reader == ProfileConsumer::File {
-        builder.name_addresses();
+        builder.name_unsymbolised_locations();
     }
     builder.truncate(max_nodes);
     builder
@@ -52,7 +52,7 @@ pub(crate) fn encode_profile(
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Vec<u8> {
-    builder.encode(Some(&reader.meta(kind, end, builder.coverage())))
+    builder.encode(Some(&reader.meta(kind, end, builder.merged_timing())))
 }
 
 /// Like [`encode_profile`], for a merged profile that is not truncated.
@@ -62,7 +62,9 @@ pub(crate) fn encode_whole_profile(
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    if finish_encoded(&mut bytes, reader == ProfileConsumer::File, |coverage| reader.meta(kind, end, coverage)) {
+    if append_metadata_to_encoded(&mut bytes, reader == ProfileConsumer::File, |coverage| {
+        reader.meta(kind, end, coverage)
+    }) {
         return Ok(bytes);
     }
     Ok(encode_profile(&truncate(decode_builder(bytes)?, 0, reader), kind, end, reader))

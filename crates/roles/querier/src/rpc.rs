@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::StacktracesAnswer;
+use flamelake_api::FastStacktracesResponse;
 use flamelake_api::querier::v1;
-use flamelake_api::roles::MergeStacktraces;
+use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
-use flamelake_model::query::{GoPgo, TimeSpan};
+use flamelake_model::query::{GoPgoOptions, TimeSpan};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
 use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::render::ProfileConsumer;
-use crate::service::{Answer, Caller};
+use crate::service::{AnswerWithExclusions, Caller};
 use crate::{Querier, about, range_cut};
 
 /// The response header that lists the data that an answer had to exclude.
@@ -51,7 +51,7 @@ impl Querier {
     ///
     /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_rules` is true if the server also offers
     /// recording rules.
-    pub fn rpc(&self, async_queries: Option<Arc<dyn MergeStacktraces>>, has_rules: bool) -> RpcRouter {
+    pub fn rpc_routes(&self, async_queries: Option<Arc<dyn StacktraceMerger>>, has_rules: bool) -> RpcRouter {
         let router = about::rpc(has_rules);
         let router = method!(router, self, "ProfileTypes", profile_types);
         let router = method!(router, self, "LabelNames", label_names);
@@ -74,7 +74,7 @@ impl Querier {
 }
 
 /// Registers `SelectMergeStacktraces`, which asynchronous queries may answer instead of the querier.
-fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStacktraces>) -> RpcRouter {
+fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn StacktraceMerger>) -> RpcRouter {
     router.unary_with_headers(
         "/querier.v1.QuerierService/SelectMergeStacktraces",
         Idempotent::Yes,
@@ -85,19 +85,19 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStackt
                 // If the look-back limit shortens the range, a response header must say so. An asynchronous query validates its range in
                 // another task, which cannot set that header, so check the range here.
                 querier.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
-                Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(StacktracesAnswer))
+                Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(FastStacktracesResponse))
             })
         },
     )
 }
 
 #[async_trait]
-impl MergeStacktraces for Querier {
+impl StacktraceMerger for Querier {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
         if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
                 "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
@@ -114,7 +114,9 @@ fn caller(context: &RequestContext) -> Caller {
     Caller::new(context.tenants.as_slice(), context.utf8_label_names)
 }
 
-async fn reply<T>(call: impl Future<Output = Result<Answer<T>, StatusError>>) -> Result<Reply<T>, StatusError> {
+async fn reply<T>(
+    call: impl Future<Output = Result<AnswerWithExclusions<T>, StatusError>>,
+) -> Result<Reply<T>, StatusError> {
     let (answer, mut headers) = range_cut::with_header(call).await;
     let answer = answer?;
     if let Some(value) = partial_header(&answer.excluded) {
@@ -329,7 +331,7 @@ fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> Result<S
     let call_site = selector.call_site.into_iter().map(|location| location.name).collect();
     let go_pgo = selector
         .go_pgo
-        .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
+        .map(|pgo| GoPgoOptions { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
     Ok(SampleFilterInput { call_site, go_pgo, ..SampleFilterInput::default() })
 }
 

@@ -11,20 +11,22 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_analysis::function_table::FunctionTable;
-use flamelake_analysis::goroutines::leaf_skips;
-use flamelake_analysis::reading::{Measure, Readings, Steps};
+use flamelake_analysis::goroutines::list_leaf_frames_to_skip;
+use flamelake_analysis::reading::{Measure, Readings, TimeSteps};
 use flamelake_analysis::report::ScaledTree;
-use flamelake_analysis::step_costs::StepCosts;
-use flamelake_analysis::totals::Samples;
-use flamelake_analysis::weighted_tree::{WeightedTree, draw_view, reduce_ticks, to_whole_weights};
-use flamelake_model::function_series::{FunctionMatch, FunctionRegex, FunctionSeries, FunctionSeriesQuery};
+use flamelake_analysis::step_costs::CostsByTimeStep;
+use flamelake_analysis::totals::IncludedSamples;
+use flamelake_analysis::weighted_tree::{
+    WeightedTree, scale_down_for_javascript, to_integer_weights, tree_view_to_flame_graph,
+};
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::function_sums::FunctionSums;
-use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::selector::MatchOp;
-use flamelake_model::top_k::{Demand, GlobalTopK, TreeSet};
+use flamelake_model::top_k::{GlobalTopK, TopKRequest, TreeSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 
 pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
 use crate::Querier;
@@ -71,7 +73,7 @@ impl Querier {
 
 /// Returns the patterns of the runtime functions that get no self value in the profile type of `selection`.
 fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
-    selection.profile_type.as_ref().map(|id| leaf_skips(&id.to_string())).unwrap_or_default()
+    selection.profile_type.as_ref().map(|id| list_leaf_frames_to_skip(&id.to_string())).unwrap_or_default()
 }
 
 /// Profiles with about the same weight. A function's value is its sum in each weight group times the group's factor, added over all groups.
@@ -80,7 +82,7 @@ struct WeightGroup {
     selection: Selection,
     filter: SampleFilter,
     factor: f64,
-    sample_labels: SampleLabels,
+    sample_labels: SampleLabelNames,
 }
 
 /// The selected profiles, divided into groups that have about the same weight in a rate or average. There are no groups if no profile has a
@@ -109,12 +111,15 @@ impl<'a> ResolvedSelection<'a> {
         let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
-            let (weights, readings) = run_blocking(move || (readings.weight_groups(), readings)).await?;
+            let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
             // The answer may have added up similar processes into pools. Read again with each process separate in two cases. The first is
             // that processes with different weights must be selected individually. The second is that a state, such as memory in use, must
             // be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
-            if input.may_pool && readings.has_pools() && (has_filters || readings.total().measure != Measure::Rate) {
+            if input.may_pool
+                && readings.has_pooled_processes()
+                && (has_filters || readings.total().measure != Measure::Rate)
+            {
                 input.may_pool = false;
                 continue;
             }
@@ -141,7 +146,12 @@ impl<'a> ResolvedSelection<'a> {
     ) -> Self {
         let group = |selection: &Selection| {
             let filter = SampleFilter { leaf_skips: runtime_leaf_skips(selection), ..filter.clone() };
-            WeightGroup { selection: selection.clone(), filter, factor: 1.0, sample_labels: SampleLabels::default() }
+            WeightGroup {
+                selection: selection.clone(),
+                filter,
+                factor: 1.0,
+                sample_labels: SampleLabelNames::default(),
+            }
         };
         Self { querier, caller, groups: selections.iter().map(group).collect() }
     }
@@ -222,18 +232,21 @@ impl<'a> ResolvedSelection<'a> {
     /// query.
     pub(crate) async fn fold_series<T: Send + 'static>(
         &self,
-        functions: FunctionMatch,
+        functions: FunctionSelector,
         group_by: &[String],
-        steps: Option<Steps>,
+        steps: Option<TimeSteps>,
         mut sum: T,
         add: fn(&mut T, FunctionSeries, f64) -> usize,
-    ) -> Result<(T, Charge), StatusError> {
-        let mut charge = Charge::empty();
+    ) -> Result<(T, MemoryReservation), StatusError> {
+        let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let functions = functions.clone();
             let group_by = group_by.to_vec();
             let query = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
-            let query = steps.map_or_else(|| query.over_whole_range(), |steps| query.in_steps(steps.step_ms()));
+            let query = steps.map_or_else(
+                || query.with_range_as_single_bucket(),
+                |steps| query.with_aligned_buckets(steps.step_ms()),
+            );
             let part = self.querier.execute(self.caller, PartialQuery::FunctionSeries(query)).await?;
             sum = add_charged(sum, &mut charge, move |sum| add(sum, part, factor)).await?;
         }
@@ -246,13 +259,13 @@ impl<'a> ResolvedSelection<'a> {
         &self,
         functions: BTreeSet<String>,
         group_by: &[String],
-        steps: Option<Steps>,
-    ) -> Result<(StepCosts, Charge), StatusError> {
-        let add = |costs: &mut StepCosts, part, factor| {
+        steps: Option<TimeSteps>,
+    ) -> Result<(CostsByTimeStep, MemoryReservation), StatusError> {
+        let add = |costs: &mut CostsByTimeStep, part, factor| {
             costs.add(part, factor);
             costs.memory_bytes()
         };
-        self.fold_series(FunctionMatch::Names(functions), group_by, steps, StepCosts::new(steps), add).await
+        self.fold_series(FunctionSelector::Names(functions), group_by, steps, CostsByTimeStep::new(steps), add).await
     }
 
     /// Reads the costs of the stacks that pass the filter, and of all stacks. Multiplying the rate or average of whole profiles by their
@@ -262,12 +275,12 @@ impl<'a> ResolvedSelection<'a> {
     /// The caller must keep the returned memory reservations for as long as it keeps the samples.
     pub(crate) async fn read_filtered_stacks(
         &self,
-        known: Option<StepCosts>,
+        known: Option<CostsByTimeStep>,
         group_by: &[String],
-        steps: Option<Steps>,
-    ) -> Result<(Samples, Vec<Charge>), StatusError> {
+        steps: Option<TimeSteps>,
+    ) -> Result<(IncludedSamples, Vec<MemoryReservation>), StatusError> {
         let (kept, kept_charge) = match known {
-            Some(kept) => (kept, Charge::empty()),
+            Some(kept) => (kept, MemoryReservation::empty()),
             None => self.step_costs(BTreeSet::new(), group_by, steps).await?,
         };
         let unfiltered = self.refilter(|filter| {
@@ -275,14 +288,17 @@ impl<'a> ResolvedSelection<'a> {
             filter.stacks = None;
         });
         let (all, all_charge) = unfiltered.step_costs(BTreeSet::new(), group_by, steps).await?;
-        Ok((Samples::Stacks { kept, all }, vec![kept_charge, all_charge]))
+        Ok((IncludedSamples::Stacks { kept, all }, vec![kept_charge, all_charge]))
     }
 
     /// Reads the weighted costs of functions over the whole range. The size of the table depends only on the number of functions, not on
     /// that of stacks or services.
-    pub(crate) async fn table(&self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
+    pub(crate) async fn table(
+        &self,
+        functions: &FunctionSelector,
+    ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
         let mut table = FunctionTable::default();
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let query = PartialQuery::FunctionSums { selection, filter, functions: functions.clone() };
             let part: FunctionSums = self.querier.execute(self.caller, query).await?;
@@ -301,7 +317,7 @@ impl<'a> ResolvedSelection<'a> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
-        let Some((weights, scale)) = to_whole_weights(&factors, sum) else { return Ok(None) };
+        let Some((weights, scale)) = to_integer_weights(&factors, sum) else { return Ok(None) };
         let side = self
             .groups
             .iter()
@@ -309,18 +325,18 @@ impl<'a> ResolvedSelection<'a> {
             .map(|(group, weight)| (group.selection.clone(), group.filter.clone(), weight));
         let is_weighted = factors.len() > 1;
         let draw = move |top_k: GlobalTopK<1>| {
-            let drawn = draw_view(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
-            if is_weighted { reduce_ticks(drawn) } else { drawn }
+            let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
+            if is_weighted { scale_down_for_javascript(drawn) } else { drawn }
         };
         self.querier.top_k(self.caller, [side.collect()], max_nodes, draw).await
     }
 
     /// Reads the complete, weighted call tree. The returned charge covers its memory.
-    pub(crate) async fn tree(&self) -> Result<(WeightedTree, Charge), StatusError> {
+    pub(crate) async fn tree(&self) -> Result<(WeightedTree, MemoryReservation), StatusError> {
         let mut tree = WeightedTree::default();
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let trees = self.querier.tree_set(self.caller, selection, filter, Demand::default()).await?;
+            let trees = self.querier.tree_set(self.caller, selection, filter, TopKRequest::default()).await?;
             charge.set(tree.memory_bytes() + trees.memory_bytes()).await;
             let part = run_blocking(move || trees.into_tree()).await?;
             charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
@@ -339,12 +355,12 @@ impl<'a> ResolvedSelection<'a> {
     }
 
     /// Reads the complete call trees of each group of equally weighted profiles. The weights are not applied.
-    pub(crate) async fn tree_sets(&self) -> Result<(Vec<TreeSet>, Charge), StatusError> {
+    pub(crate) async fn tree_sets(&self) -> Result<(Vec<TreeSet>, MemoryReservation), StatusError> {
         let mut parts = Vec::new();
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            parts.push(self.querier.tree_set(self.caller, selection, filter, Demand::default()).await?);
-            charge.set(parts.iter().map(TreeSet::held_bytes).sum::<usize>()).await;
+            parts.push(self.querier.tree_set(self.caller, selection, filter, TopKRequest::default()).await?);
+            charge.set(parts.iter().map(TreeSet::memory_bytes_without_merge).sum::<usize>()).await;
         }
         Ok((parts, charge))
     }
@@ -353,7 +369,7 @@ impl<'a> ResolvedSelection<'a> {
 /// Runs `add` on `sum` in a blocking thread. `add` returns the new size of `sum` in bytes, and `charge` is set to that size.
 async fn add_charged<T: Send + 'static>(
     mut sum: T,
-    charge: &mut Charge,
+    charge: &mut MemoryReservation,
     add: impl FnOnce(&mut T) -> usize + Send + 'static,
 ) -> Result<T, StatusError> {
     let (bytes, sum) = run_blocking(move || (add(&mut sum), sum)).await?;

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use flamelake_api::types::v1;
 use flamelake_model::Label;
-use flamelake_model::query::{PartialExemplar, PartialPoint, PartialTimeSeries};
+use flamelake_model::query::{ExemplarCandidate, PartialPoint, PartialTimeSeries};
 
 use crate::check::CheckedSeries;
 
@@ -54,7 +54,7 @@ fn annotation(annotation: &Label) -> v1::ProfileAnnotation {
     v1::ProfileAnnotation { key: annotation.name.as_ref().to_owned(), value: annotation.value.as_ref().to_owned() }
 }
 
-fn exemplar(exemplar: &PartialExemplar) -> v1::Exemplar {
+fn exemplar(exemplar: &ExemplarCandidate) -> v1::Exemplar {
     v1::Exemplar {
         timestamp: exemplar.timestamp.0,
         profile_id: exemplar.profile_id.to_string(),

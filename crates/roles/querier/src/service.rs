@@ -22,11 +22,11 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::meter::Meter;
-use flamelake_api::roles::{OwnCodeCorrections, QueryTargets, StoreGatewayApi};
+use flamelake_api::roles::meter::UsageMeter;
+use flamelake_api::roles::{IngestersForQueries, OwnCodeCorrections, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
-pub(crate) use flamelake_model::Answer;
+pub(crate) use flamelake_model::AnswerWithExclusions;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs};
@@ -57,7 +57,7 @@ use crate::tenant_label::CorrectionsByTenant;
 #[derive(Clone)]
 pub struct QuerierDeps {
     /// The source of recent rows, which are not in blocks yet.
-    pub ingesters: Arc<dyn QueryTargets>,
+    pub ingesters: Arc<dyn IngestersForQueries>,
     /// The source of the rows in committed blocks.
     pub gateways: Arc<dyn StoreGatewayApi>,
     /// Lists each tenant's current blocks, and up to which segment each write-ahead log is stored in them.
@@ -90,7 +90,7 @@ struct Shared {
     limits: Arc<dyn LimitsSource>,
     clock: SharedClock,
     metrics: Metrics,
-    meter: Arc<Meter>,
+    meter: Arc<UsageMeter>,
     tries: ReceivedTries,
 }
 
@@ -135,7 +135,7 @@ impl Querier {
     /// Like [`Self::new`], but accepts any [`Catalog`], so that tests can pass a fake.
     pub(crate) fn with_catalog(
         config: QuerierConfig,
-        ingesters: Arc<dyn QueryTargets>,
+        ingesters: Arc<dyn IngestersForQueries>,
         gateways: Arc<dyn StoreGatewayApi>,
         catalog: Arc<dyn Catalog>,
         limits: Arc<dyn LimitsSource>,
@@ -159,7 +159,7 @@ impl Querier {
         let tries = ReceivedTries::new(config.cache_bytes_max.as_usize());
         Self {
             shared: Arc::new(Shared {
-                meter: Arc::new(Meter::new(limits.lives())),
+                meter: Arc::new(UsageMeter::new(limits.lives())),
                 config,
                 admission,
                 fan_out,
@@ -173,12 +173,12 @@ impl Querier {
     }
 
     /// Returns the meter that counts the query work of each tenant.
-    pub fn meter(&self) -> &Arc<Meter> {
+    pub fn usage_meter(&self) -> &Arc<UsageMeter> {
         &self.shared.meter
     }
 
     /// Drops the cached data of a tenant that was removed.
-    pub fn forget(&self, tenant: &TenantId) {
+    pub fn evict_tenant_caches(&self, tenant: &TenantId) {
         self.shared.tries.forget(tenant);
     }
 
@@ -199,10 +199,13 @@ impl Querier {
         caller: &Caller,
         method: &'static str,
         call: impl Future<Output = Result<T, StatusError>> + Send,
-    ) -> Result<Answer<T>, StatusError> {
+    ) -> Result<AnswerWithExclusions<T>, StatusError> {
         let mut answer = None;
         self.run_boxed(caller, method, Box::pin(call.map_ok(|value| answer = Some(value)))).await?;
-        Ok(Answer { value: answer.expect("a call that succeeds stores its answer"), excluded: caller.list_excluded() })
+        Ok(AnswerWithExclusions {
+            value: answer.expect("a call that succeeds stores its answer"),
+            excluded: caller.list_excluded(),
+        })
     }
 
     /// The body of [`Self::run`]. It has no type parameters, so it is compiled once instead of once per kind of query.
@@ -257,7 +260,7 @@ impl Querier {
         caller: &Caller,
         query: PartialQuery,
     ) -> Result<T, StatusError> {
-        let corrections = match query.stacks() {
+        let corrections = match query.stack_filter() {
             Some(_) => Box::pin(self.prepare_stack_filter(caller, &query)).await?,
             None => CorrectionsByTenant::new(),
         };

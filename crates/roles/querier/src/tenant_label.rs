@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_model::coverage::Group;
+use flamelake_model::coverage::GroupByValues;
 use flamelake_model::label_name::TENANT_ID;
-use flamelake_model::process::hash_tenant;
+use flamelake_model::process::tenant_fingerprint_part;
 use flamelake_model::query::{PartialQuery, PartialResult};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
@@ -35,12 +35,13 @@ impl<'a> TenantQuery<'a> {
             let others = selector.matchers().iter().filter(|matcher| matcher.name() != TENANT_ID);
             query.to_mut().selection_mut().selector = Selector::from_matchers(others.cloned().collect());
         }
-        if has_neighbours && let Some(filter) = query.to_mut().filter_mut().and_then(|filter| filter.processes.as_mut())
+        if has_neighbours
+            && let Some(filter) = query.to_mut().sample_filter_mut().and_then(|filter| filter.processes.as_mut())
         {
             let ranges = &mut Arc::make_mut(filter).ranges;
             *ranges = std::mem::take(ranges)
                 .into_iter()
-                .map(|(process, own)| (process ^ hash_tenant(tenant.as_str()), own))
+                .map(|(process, own)| (process ^ tenant_fingerprint_part(tenant.as_str()), own))
                 .collect();
         }
         // Ingesters and store-gateways do not have the tenant label. Query the service name instead: every series has one, so the answer
@@ -58,13 +59,13 @@ impl<'a> TenantQuery<'a> {
             }
             _ => {}
         }
-        selector.admits(TENANT_ID, tenant.as_str()).then_some(Self { tenant, query, asked, has_neighbours })
+        selector.may_match_label(TENANT_ID, tenant.as_str()).then_some(Self { tenant, query, asked, has_neighbours })
     }
 
     /// Adds to the query's stack filter the rules with which the tenant declares functions to be its own code or libraries.
     pub(crate) fn correct_own_code(mut self, corrections: &CorrectionsByTenant) -> Self {
         if let Some(own) = corrections.get(self.tenant)
-            && let Some(stacks) = self.query.to_mut().filter_mut().and_then(|filter| filter.stacks.as_mut())
+            && let Some(stacks) = self.query.to_mut().sample_filter_mut().and_then(|filter| filter.stacks.as_mut())
         {
             Arc::make_mut(stacks).corrections.clone_from(own);
         }
@@ -123,7 +124,7 @@ impl<'a> TenantQuery<'a> {
         }
     }
 
-    fn fill<'g>(&self, group_by: &[String], groups: impl Iterator<Item = &'g mut Group>) {
+    fn fill<'g>(&self, group_by: &[String], groups: impl Iterator<Item = &'g mut GroupByValues>) {
         if let Some(at) = group_by.iter().position(|name| name == TENANT_ID) {
             groups.filter_map(|group| group.get_mut(at)).for_each(|value| *value = Some(self.tenant.to_string()));
         }

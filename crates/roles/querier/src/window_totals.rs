@@ -4,22 +4,22 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery, WindowTotals};
+use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery, WindowTotalsReader};
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
-use flamelake_model::recording_rule::RuleValue;
+use flamelake_model::recording_rule::RecordedAggregation;
 
 use crate::Querier;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{Answer, Caller};
+use crate::service::{AnswerWithExclusions, Caller};
 
 #[async_trait]
-impl WindowTotals for Querier {
-    async fn window_totals(&self, query: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError> {
+impl WindowTotalsReader for Querier {
+    async fn window_totals(&self, query: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError> {
         let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
         let asked = async {
             match query.function.clone() {
-                _ if query.value != RuleValue::Sum => Box::pin(self.averages(&caller, &query)).await,
+                _ if query.value != RecordedAggregation::Sum => Box::pin(self.averages(&caller, &query)).await,
                 None => Box::pin(self.totals(&caller, &query)).await,
                 Some(function) => Box::pin(self.totals_of(function, &caller, &query)).await,
             }

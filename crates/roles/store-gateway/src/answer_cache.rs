@@ -12,9 +12,11 @@ use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_debuginfo::QuerySymbolTables;
 use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialQuery, PartialResult};
-use flamelake_model::top_k::{CallTrie, Demand};
+use flamelake_model::top_k::{CallTrie, TopKRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
-use flamelake_query_engine::{CacheKey, CacheValue, QueryCache, ServiceSum, ServiceSumBuilder, reads_symbols};
+use flamelake_query_engine::{
+    CacheKey, CacheValue, QueryCache, ServiceSampleSum, ServiceSampleSumBuilder, reads_symbols,
+};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 
@@ -78,7 +80,7 @@ struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the trees, so that they no longer refer to the query's `Demand`. That can point to all call paths that a querier in this
+        // Copy the trees, so that they no longer refer to the query's `TopKRequest`. That can point to all call paths that a querier in this
         // process has cached, and would keep them in memory.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
@@ -91,14 +93,14 @@ impl CachedAnswer {
 impl CacheValue for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
-            PartialResult::TreeSet(trees) => trees.value_bytes(),
+            PartialResult::TreeSet(trees) => trees.memory_bytes_without_tries(),
             other => other.memory_bytes(),
         }
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         let PartialResult::TreeSet(trees) = &self.0.result else { return Vec::new() };
-        trees.tries().cloned().collect()
+        trees.call_tries().cloned().collect()
     }
 }
 
@@ -140,12 +142,14 @@ impl Subquery {
             PartialQuery::Tree { .. } => is_lasting,
             // With few blocks, it is just as fast to build a flame graph from each block's own call tree. The exception is a query for all
             // nodes, which a comparison sends for each slice of time.
-            PartialQuery::TreeSet { demand, .. } => is_lasting && (outlines.len() >= TREES_MIN || demand.is_all()),
+            PartialQuery::TreeSet { demand, .. } => {
+                is_lasting && (outlines.len() >= TREES_MIN || demand.requests_all_nodes())
+            }
             _ => true,
         };
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
-        let names_version = names.version_of(&list_build_ids(outlines, query)).await?;
+        let names_version = names.tables_cache_key(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
@@ -166,7 +170,7 @@ fn find_range(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Option<Ti
 }
 
 fn find_only_point(series: &FunctionSeriesQuery) -> Option<TimestampMs> {
-    Some(series.last_point()).filter(|last| *last == series.selection.range.start())
+    Some(series.last_point_time()).filter(|last| *last == series.selection.range.start())
 }
 
 /// Lists the build ids of the binaries whose symbols can change the answer. Services that the query does not select are ignored.
@@ -176,7 +180,7 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
     }
     let selector = &query.selection().selector;
     let native = outlines.iter().flat_map(|outline| &outline.native);
-    let selected = native.filter(|service| selector.admits(label_name::SERVICE_NAME, &service.name));
+    let selected = native.filter(|service| selector.may_match_label(label_name::SERVICE_NAME, &service.name));
     let mut ids = Vec::from_iter(selected.flat_map(|service| &service.build_ids));
     ids.sort_unstable();
     ids.dedup();
@@ -189,7 +193,7 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
         PartialQuery::TreeSet { selection, demand, .. } => {
             selection.range = range;
-            *demand = Demand::default();
+            *demand = TopKRequest::default();
         }
         PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
         PartialQuery::Coverage(query) => query.selection.range = range,
@@ -289,7 +293,7 @@ impl AnswerCache {
         let mut result = match (&kept.0.result, query) {
             (PartialResult::TreeSet(trees), PartialQuery::TreeSet { demand, .. }) => {
                 let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
-                PartialResult::TreeSet(Box::new(trees.share(demand.clone(), &keeper)))
+                PartialResult::TreeSet(Box::new(trees.clone_from_cache(demand.clone(), &keeper)))
             }
             (other, _) => other.clone(),
         };
@@ -303,9 +307,9 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`, which can then be answered from that sum.
     /// Returns `None` if such a sum is not possible or not worthwhile.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSumBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSampleSumBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        ServiceSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
+        ServiceSampleSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
     /// Returns the cached sum by stack of a service's samples, or else runs `build`. `build` also reports whether its sum has all rows. The
@@ -314,9 +318,9 @@ impl AnswerCache {
         &self,
         cache: &QueryCache,
         subquery: &Subquery,
-        builder: &ServiceSumBuilder,
-        build: impl Future<Output = Result<(ServiceSum, bool), StatusError>>,
-    ) -> Result<Arc<ServiceSum>, StatusError> {
+        builder: &ServiceSampleSumBuilder,
+        build: impl Future<Output = Result<(ServiceSampleSum, bool), StatusError>>,
+    ) -> Result<Arc<ServiceSampleSum>, StatusError> {
         let key = make_key(subquery.sources, builder.query());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
@@ -334,7 +338,7 @@ impl AnswerCache {
     /// block, so it should outlast the cheaper results, even while a dashboard needs only the cached answers.
     pub(crate) fn touch_sum(&self, cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceSum>(make_key(subquery.sources, builder.query()));
+            cache.get::<ServiceSampleSum>(make_key(subquery.sources, builder.query()));
         }
     }
 
@@ -360,7 +364,12 @@ impl AnswerCache {
         let bytes_max = self.answer_bytes_max;
         let fits = match answer.result {
             PartialResult::TreeSet(mut trees) => {
-                let compact = move || (trees.compact(bytes_max) && trees.held_bytes() <= bytes_max, trees);
+                let compact = move || {
+                    (
+                        trees.try_merge_into_single_tree(bytes_max) && trees.memory_bytes_without_merge() <= bytes_max,
+                        trees,
+                    )
+                };
                 let done = flamelake_runtime::spawn_blocking(compact).await;
                 let (fits, trees) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
                 if !fits {

@@ -10,10 +10,10 @@ use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockPlan, PartitionSubset, QueryCache, ServiceSumBuilder, SourceError, execute, execute_cached,
-    list_summed_partitions,
+    BlockReadPlan, PartitionSubset, QueryCache, ServiceSampleSumBuilder, SourceError, execute, execute_cached,
+    list_partitions_with_cached_sums,
 };
-use flamelake_runtime::query_memory::{Charge, QueryMemory, within_budget};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use tokio::task::JoinSet;
@@ -54,15 +54,17 @@ pub(crate) async fn query(
         sum: None,
     };
     let attempt = || async {
-        match QueryMemory::current().is_frugal() {
+        match QueryMemoryAccount::current().should_save_memory() {
             true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
             false => Box::pin(read_with_cache(&read, &blocks)).await?.finish().await,
         }
     };
-    let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
+    let answer = run_within_memory_budget(attempt)
+        .await
+        .map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
     shared.metrics.samples.inc_by(answer.stats.samples);
-    shared.metrics.sums_computed.inc_by(read.results.computed_sums());
-    shared.metrics.sums_reused.inc_by(read.results.reused_sums());
+    shared.metrics.sums_computed.inc_by(read.results.partition_sum_misses());
+    shared.metrics.sums_reused.inc_by(read.results.partition_sum_hits());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     Ok(answer)
 }
@@ -78,7 +80,7 @@ struct BlockRead {
     exclude_missing: bool,
     /// If set, the samples of all blocks are summed by stack in this builder, so that later queries of the same service can reuse the sum.
     /// Each block then returns an answer only for the rows that the sum cannot hold.
-    sum: Option<Arc<ServiceSumBuilder>>,
+    sum: Option<Arc<ServiceSampleSumBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -128,9 +130,9 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
         Ok((sum, is_whole && total.is_complete()))
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
-    let _charge = Charge::reserve(sum.memory_bytes()).await;
+    let _charge = MemoryReservation::reserve(sum.memory_bytes()).await;
     let mut parts = PartialAnswers::default();
-    match shared.cores.share(tenant.clone(), sum.answer(query, &read.results)).await {
+    match shared.cores.run_with_permit(tenant.clone(), sum.run_query(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
         Err(SourceError::Status(status)) => return Err(status),
         Err(error) => return Err(StatusError::internal(error.to_string())),
@@ -143,14 +145,14 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
     let mut total = MergedAnswer::new(&read.query);
     // Dropping the set aborts its tasks, so a cancelled query stops reading.
     let mut tasks = JoinSet::new();
-    let mut sum_charge = Charge::empty();
+    let mut sum_charge = MemoryReservation::empty();
     let mut waiting = blocks.iter().copied().peekable();
     loop {
         while let Some(&block) = waiting.peek()
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemory::current().scope(read.clone().execute_all(block));
+            let read = QueryMemoryAccount::current().scope(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
@@ -281,16 +283,16 @@ async fn execute_block(
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
         }
         let some = PartitionSubset::new(&reader, &unread);
-        BlockPlan::new(&reader, &SymbolisedSource::new(&some, &read.names, &read.results), &query).await
+        BlockReadPlan::new(&reader, &SymbolisedSource::new(&some, &read.names, &read.results), &query).await
     };
-    let plan = shared.cores.share(tenant.clone(), Box::pin(planning)).await?;
+    let plan = shared.cores.run_with_permit(tenant.clone(), Box::pin(planning)).await?;
     let mut rest = None;
     match plan {
         Some(plan) => {
             parts.append(execute_plan(read, &reader, &query, plan).await?);
             rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
         }
-        None => parts.push(shared.cores.share(tenant.clone(), execute(&*reader, &query)).await?).await,
+        None => parts.push(shared.cores.run_with_permit(tenant.clone(), execute(&*reader, &query)).await?).await,
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
@@ -301,8 +303,9 @@ async fn execute_block(
 
 fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) -> Vec<u16> {
     let selector = &query.selection().selector;
-    let selected =
-        partitions.iter().filter(|partition| selector.admits(label_name::SERVICE_NAME, &partition.service_name));
+    let selected = partitions
+        .iter()
+        .filter(|partition| selector.may_match_label(label_name::SERVICE_NAME, &partition.service_name));
     selected.map(|partition| partition.part).collect()
 }
 
@@ -315,9 +318,10 @@ async fn answer_from_sums(
     unread: &mut Vec<u16>,
 ) -> Result<PartialAnswers, SourceError> {
     let BlockRead { names, results, .. } = read;
-    let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.has_series(*part)));
+    let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
     let candidates = PartitionSubset::new(reader, &summed);
-    let found = list_summed_partitions(&SymbolisedSource::new(&candidates, names, results), query, results).await?;
+    let found =
+        list_partitions_with_cached_sums(&SymbolisedSource::new(&candidates, names, results), query, results).await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
     let mut parts = PartialAnswers::default();
@@ -361,14 +365,18 @@ async fn execute_plan(
     read: &BlockRead,
     reader: &Arc<BlockReader>,
     query: &Arc<PartialQuery>,
-    plan: BlockPlan,
+    plan: BlockReadPlan,
 ) -> Result<PartialAnswers, SourceError> {
     let BlockRead { shared, tenant, .. } = read;
     let plan = Arc::new(plan);
     let mut answers = PartialAnswers::default();
-    for run in plan.prefetch_batches(reader)? {
-        let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
-        let shares = split_by_work(run, |part| plan.estimate_work(reader, part), flamelake_runtime::cores());
+    for run in plan.split_into_prefetch_batches(reader)? {
+        let _ahead = shared.cores.run_with_permit(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
+        let shares = split_by_work(
+            run,
+            |part| plan.estimate_partition_cost(reader, part),
+            flamelake_runtime::usable_cpu_cores(),
+        );
         let ahead_bytes_max = READ_AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let reader = Arc::clone(reader);
@@ -379,7 +387,7 @@ async fn execute_plan(
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
         let mut others: JoinSet<_> =
-            shares.map(|share| QueryMemory::current().scope(share).in_current_span()).collect();
+            shares.map(|share| QueryMemoryAccount::current().scope(share).in_current_span()).collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
@@ -395,7 +403,7 @@ async fn execute_partitions(
     read: BlockRead,
     reader: Arc<BlockReader>,
     query: Arc<PartialQuery>,
-    plan: Arc<BlockPlan>,
+    plan: Arc<BlockReadPlan>,
     parts: Vec<u16>,
     ahead_bytes_max: u64,
 ) -> Result<PartialAnswers, SourceError> {
@@ -405,7 +413,7 @@ async fn execute_partitions(
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
-            let step = samples.prefix_that_fits(&reader, rest, ahead_bytes_max).boxed().await?;
+            let step = samples.leading_partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch(&reader, step).boxed().await?;
             let some = PartitionSubset::new(&reader, step);
             let source = SymbolisedSource::new(&some, &read.names, &read.results);
@@ -413,7 +421,7 @@ async fn execute_partitions(
                 None => answers.push(execute_cached(&source, &query, &read.results).await?).await,
                 Some(sum) => {
                     for full in sum.add(&source, &query).await? {
-                        answers.push(full.answer(&read.query, &QueryCache::default()).await?).await;
+                        answers.push(full.run_query(&read.query, &QueryCache::default()).await?).await;
                     }
                 }
             }
@@ -421,5 +429,5 @@ async fn execute_partitions(
         }
         Ok(answers)
     };
-    shared.cores.share(tenant.clone(), answers).await
+    shared.cores.run_with_permit(tenant.clone(), answers).await
 }

@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn queries_share_the_free_memory() {
         let memory = MemoryPressure::with_probe(3 * BLOCK_READ_BYTES, || Some(BLOCK_READ_BYTES));
-        let budget = ReadBudget::new(memory, FakeClock::default().shared());
+        let budget = ReadBudget::new(memory, FakeClock::default().to_shared_clock());
         let first_query = [budget.reserve(), budget.try_reserve().unwrap()];
         let _second_query = budget.reserve();
         assert!(budget.try_reserve().is_none());
@@ -95,7 +95,7 @@ mod tests {
         let used = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&used);
         let memory = MemoryPressure::with_probe(BLOCK_READ_BYTES, move || Some(seen.load(Ordering::Relaxed)));
-        let budget = ReadBudget::new(memory, clock.shared());
+        let budget = ReadBudget::new(memory, clock.to_shared_clock());
         assert!(budget.try_reserve().is_some());
         used.store(1, Ordering::Relaxed);
         assert!(budget.try_reserve().is_some());

@@ -16,8 +16,8 @@ use flamelake_model::StatusError;
 use flamelake_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
-use flamelake_rpc::peer::{self, Peers};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_rpc::peer::{self, PeerChannels};
+use flamelake_runtime::query_memory::MemoryReservation;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
@@ -32,7 +32,7 @@ impl std::fmt::Debug for StoreGatewayRpc {
     }
 }
 
-/// Creates the gRPC service for `flamelake_rpc::App::grpc`. It rejects messages larger than `message_bytes_max`.
+/// Creates the gRPC service for `flamelake_rpc::App::with_grpc_service`. It rejects messages larger than `message_bytes_max`.
 pub fn store_gateway_service(
     gateway: Arc<dyn StoreGatewayApi>,
     message_bytes_max: usize,
@@ -45,10 +45,11 @@ impl StoreGatewayService for StoreGatewayRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::accept(request)?;
+        let (request, timeout) = peer::accept_peer_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
-        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        let chunks =
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 }
@@ -57,17 +58,17 @@ impl StoreGatewayService for StoreGatewayRpc {
 #[derive(Clone, Debug)]
 pub struct RemoteStoreGateway {
     address: String,
-    peers: Peers,
+    peers: PeerChannels,
 }
 
 impl RemoteStoreGateway {
     /// Creates a client for the store-gateway at `host:port`. It does not connect yet.
-    pub fn new(address: &str, peers: Peers) -> Self {
+    pub fn new(address: &str, peers: PeerChannels) -> Self {
         Self { address: address.to_owned(), peers }
     }
 
     fn error(&self, status: &Status) -> StatusError {
-        peer::call_error(&format!("store-gateway {}", self.address), status)
+        peer::error_from_peer_status(&format!("store-gateway {}", self.address), status)
     }
 }
 
@@ -78,15 +79,15 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.limit_whole_trees(|_| bytes_max / 8 * 7);
-        let message = peer::request(v1::QueryRequest::from(&request), config.query_timeout);
+        request.query.limit_complete_tree_bytes(|_| bytes_max / 8 * 7);
+        let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = AnswerAssembler::new(&request.query, bytes_max);
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.push(piece)?;
             charge.set(assembler.decoded_bytes_estimate()).await;
         }
-        large_answers::run(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
+        large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }
 }

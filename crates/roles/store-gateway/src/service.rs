@@ -12,7 +12,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_query_engine::ResultCache;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairTurns;
+use flamelake_runtime::fair::FairSemaphore;
 use flamelake_runtime::memory::MemoryPressure;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -66,8 +66,8 @@ impl StoreGateway {
         let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);
         let cache = BlockCache::new(deps.bucket, block_bytes, metrics.clone());
-        let turns = FairTurns::new(config.blocks_concurrent_max);
-        let cores = FairTurns::one_per_core();
+        let turns = FairSemaphore::new(config.blocks_concurrent_max);
+        let cores = FairSemaphore::one_per_core();
         let logged_damage = Mutex::default();
         let clock = deps.clock;
         let symboliser = deps.symboliser;
@@ -90,8 +90,8 @@ impl StoreGateway {
     }
 
     /// Removes the cached blocks and results of a tenant that has been removed.
-    pub async fn forget(&self, tenant: &TenantId) {
-        self.shared.results.forget(tenant);
+    pub async fn evict_tenant_caches(&self, tenant: &TenantId) {
+        self.shared.results.forget_tenant(tenant);
         self.shared.metrics.result_cache_bytes.set(self.shared.results.memory_bytes() as i64);
         self.shared.cache.evict_tenant(tenant).await;
     }

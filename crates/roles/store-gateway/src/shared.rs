@@ -7,7 +7,7 @@ use flamelake_debuginfo::Symboliser;
 use flamelake_model::TenantId;
 use flamelake_query_engine::ResultCache;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairTurns;
+use flamelake_runtime::fair::FairSemaphore;
 use parking_lot::Mutex;
 
 use crate::answer_cache::AnswerCache;
@@ -27,9 +27,9 @@ pub(crate) struct GatewayState {
     pub(crate) results: ResultCache,
     pub(crate) answers: AnswerCache,
     /// Limits the number of concurrent block reads. Waiting tenants take turns.
-    pub(crate) turns: FairTurns<TenantId>,
+    pub(crate) turns: FairSemaphore<TenantId>,
     /// Limits CPU-bound work to one task per core. Waiting tenants take turns.
-    pub(crate) cores: FairTurns<TenantId>,
+    pub(crate) cores: FairSemaphore<TenantId>,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) budget: ReadBudget,
     pub(crate) metrics: Metrics,

@@ -2,8 +2,8 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
-use flamelake_query_engine::Merger;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_query_engine::PartialAnswerMerger;
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::error::StoreGatewayError;
 
@@ -11,12 +11,12 @@ use crate::error::StoreGatewayError;
 #[derive(Debug, Default)]
 pub(crate) struct PartialAnswers {
     answers: Vec<PartialAnswer>,
-    charges: Vec<Charge>,
+    charges: Vec<MemoryReservation>,
 }
 
 impl PartialAnswers {
     pub(crate) async fn push(&mut self, answer: PartialAnswer) {
-        self.charges.push(Charge::reserve(answer.result.memory_bytes()).await);
+        self.charges.push(MemoryReservation::reserve(answer.result.memory_bytes()).await);
         self.answers.push(answer);
     }
 
@@ -29,23 +29,23 @@ impl PartialAnswers {
 /// The answer of a query, merged from the partial answers received so far.
 #[derive(Debug)]
 pub(crate) struct MergedAnswer {
-    merger: Merger,
-    charge: Charge,
+    merger: PartialAnswerMerger,
+    charge: MemoryReservation,
     is_complete: bool,
 }
 
 impl MergedAnswer {
     pub(crate) fn new(query: &PartialQuery) -> Self {
         Self {
-            merger: Merger::new(query, flamelake_runtime::memory::limit()),
-            charge: Charge::empty(),
+            merger: PartialAnswerMerger::new(query, flamelake_runtime::memory::memory_limit_bytes()),
+            charge: MemoryReservation::empty(),
             is_complete: true,
         }
     }
 
     /// Records a block that is excluded from the answer.
     pub(crate) fn exclude(&mut self, note: String) {
-        self.merger.exclude(note);
+        self.merger.record_excluded_data(note);
         self.is_complete = false;
     }
 
@@ -57,7 +57,7 @@ impl MergedAnswer {
     /// Merges more partial answers into the total. Large trees and profiles take milliseconds, so they are merged on a blocking thread to
     /// keep the async runtime responsive.
     pub(crate) async fn add(mut self, parts: PartialAnswers) -> Result<Self, StatusError> {
-        self.charge.set(self.merger.memory_bytes() + self.merger.bytes_to_add(&parts.answers)).await;
+        self.charge.set(self.merger.memory_bytes() + self.merger.estimate_bytes_to_add(&parts.answers)).await;
         let is_quick = self.merger.is_cheap_to_add(&parts.answers);
         // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {

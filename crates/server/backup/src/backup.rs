@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 use futures::stream::{self, StreamExt as _};
@@ -25,17 +25,17 @@ use crate::lease::Lease;
 use crate::manifest::{DIRECTORY, LOGS, MANIFESTS, Manifest, Part};
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{Place, Reporter, format_timestamp};
+use crate::{DataLocation, ProgressReporter, format_timestamp};
 
 const TENANTS_AT_ONCE: usize = 4;
 
 /// The parameters of a backup run, which adds one snapshot to a backup.
 #[derive(Debug)]
-pub struct Backup<'a> {
+pub struct BackupRequest<'a> {
     /// The storage to back up. It is only read.
-    pub storage: &'a Place,
+    pub storage: &'a DataLocation,
     /// Where the snapshot is written. The folder or bucket must be empty or hold an earlier backup.
-    pub backup: &'a Place,
+    pub backup: &'a DataLocation,
     /// The tenants to copy. If the set is empty, all tenants are copied, together with the directory of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--keep`: how long a tenant's snapshot is retained after a newer one was taken. `None` reuses the value of the tenant's
@@ -46,7 +46,7 @@ pub struct Backup<'a> {
     /// The flag `--verify`: check the checksums of all objects of the snapshot, not only of the new ones.
     pub verify_all: bool,
     /// Receives progress and events.
-    pub report: Reporter<'a>,
+    pub report: ProgressReporter<'a>,
 }
 
 /// The failures and erased tenants of a run. Tenants that were copied successfully are not listed.
@@ -63,7 +63,7 @@ pub struct BackupOutcomes {
 /// The state that all steps of one backup run share.
 #[derive(Debug)]
 struct Run<'a> {
-    request: &'a Backup<'a>,
+    request: &'a BackupRequest<'a>,
     history: &'a History<'a>,
     /// The manifest (the stored description) of the previous snapshot. It is empty in the first run.
     earlier: Manifest,
@@ -71,14 +71,14 @@ struct Run<'a> {
     is_foreign: bool,
     at_ms: i64,
     /// The tenants and tokens of the storage.
-    directory: DirectoryCopy,
+    directory: TenantDirectoryCopy,
     /// The rows read from the storage's write-ahead logs.
     spool: Spool,
     /// When each tenant was last restored into the storage, in Unix milliseconds.
     restore_times: BTreeMap<String, i64>,
 }
 
-impl<'a> Backup<'a> {
+impl<'a> BackupRequest<'a> {
     /// Takes a snapshot of everything that can be read. If this returns an error, the snapshot may not have been created. It is safe to
     /// interrupt a run at any time and to repeat it.
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
@@ -108,7 +108,7 @@ impl<'a> Backup<'a> {
             earlier: history.manifests.last().cloned().unwrap_or_default(),
             is_foreign: false,
             at_ms: self.storage.now_ms(),
-            directory: DirectoryCopy::read(&self.storage.bucket).await?,
+            directory: TenantDirectoryCopy::read(&self.storage.bucket).await?,
             // Read the write-ahead logs before any catalog. If a row is flushed in between, the catalog lists its block, so the row cannot
             // be missed.
             spool: Spool::read_logs(self.storage, &self.tenants, self.report).await?,
@@ -168,7 +168,7 @@ impl Run<'_> {
         let copied: Vec<_> = stream::iter(&stored).map(copy).buffer_unordered(TENANTS_AT_ONCE).collect().await;
         // Read the list of tenants and tokens again, so that the snapshot includes the tokens that were revoked and the tenants that were
         // erased during a long run.
-        let directory = DirectoryCopy::read(&self.request.storage.bucket).await?;
+        let directory = TenantDirectoryCopy::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
                 Ok(part) if directory.was_erased_since(&tenant, &part.settings) => {
@@ -201,13 +201,14 @@ impl Run<'_> {
     async fn list_stored_tenants(&self) -> anyhow::Result<BTreeSet<TenantId>> {
         let mut tenants = BTreeSet::from_iter(self.request.storage.catalog.tenants().await?);
         tenants.extend(self.spool.tenants().cloned());
-        tenants
-            .retain(|tenant| self.request.covers(tenant.as_str()) && !self.directory.settings_of(tenant).is_erased());
+        tenants.retain(|tenant| {
+            self.request.covers(tenant.as_str()) && !self.directory.tenant_settings(tenant).is_erased()
+        });
         Ok(tenants)
     }
 
     fn begin_manifest(&self) -> Manifest {
-        let Backup { storage, report, .. } = self.request;
+        let BackupRequest { storage, report, .. } = self.request;
         let earlier = &self.earlier;
         if self.request.keep.is_none() && earlier.keep_ms > 0 {
             // A manual run without `--keep` must not remove the older snapshots that a scheduled job retains.
@@ -257,7 +258,7 @@ impl Run<'_> {
     }
 
     async fn settle_absent_part(&self, tenant: &TenantId, part: &Part, manifest: &mut Manifest) -> anyhow::Result<()> {
-        let Backup { report, force_replace, .. } = self.request;
+        let BackupRequest { report, force_replace, .. } = self.request;
         let is_covered = self.request.covers(tenant.as_str());
         // Drop an erased tenant even if this run is for other tenants. An operator usually removes an erased tenant from the backup job,
         // and its data would then stay in the backup for ever.
@@ -268,7 +269,7 @@ impl Run<'_> {
                 "{tenant}: the tenant was erased, and is removed from the backup when its older snapshots expire"
             ));
             manifest.tenants.remove(tenant.as_str());
-            manifest.erased.insert(tenant.to_string(), part.settings.life());
+            manifest.erased.insert(tenant.to_string(), part.settings.life_number());
         } else if is_covered {
             // The storage may have lost the tenant by accident, so keep the tenant's backup.
             report.note(format!("{tenant}: the storage no longer has this tenant, so its last backup is kept"));
@@ -281,9 +282,9 @@ impl Run<'_> {
     }
 
     fn was_erased(&self, tenant: &TenantId, part: &Part) -> bool {
-        let now = self.directory.settings_of(tenant);
-        let life = part.settings.life();
-        now.life() > life || (now.life() == life && now.is_erased())
+        let now = self.directory.tenant_settings(tenant);
+        let life = part.settings.life_number();
+        now.life_number() > life || (now.life_number() == life && now.is_erased())
     }
 
     /// Returns how long this run keeps the old copies of `owner`, which is a tenant or the list of tenants and tokens. The value comes from
@@ -307,7 +308,7 @@ impl Run<'_> {
         manifest.failures.keys().for_each(|owner| outcomes.add_failure(owner));
         let known = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned());
         let has_left = |tenant: &TenantId| {
-            let is_erased = self.directory.settings_of(tenant).is_erased() || !self.request.covers(tenant.as_str());
+            let is_erased = self.directory.tenant_settings(tenant).is_erased() || !self.request.covers(tenant.as_str());
             is_erased && !manifest.tenants.contains_key(tenant.as_str())
         };
         outcomes.erased = known.filter(has_left).collect();

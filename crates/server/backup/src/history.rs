@@ -1,7 +1,7 @@
 //! Reads the list of snapshots in a backup. A plain copy without manifests is treated as a single snapshot.
 
 use anyhow::bail;
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 use flamelake_catalog::CatalogState;
 use flamelake_model::{ErrorCode, TenantId};
 
@@ -10,18 +10,18 @@ use crate::manifest::{DIRECTORY, MANIFESTS, Manifest, Part};
 use crate::objects::{DamagedObject, is_not_found};
 use crate::place::PlaceKind;
 use crate::timeline::{SnapshotTime, find_misdated};
-use crate::{Place, Reporter, format_timestamp};
+use crate::{DataLocation, ProgressReporter, format_timestamp};
 
 /// All snapshots of one backup.
 #[derive(Debug)]
 pub(crate) struct History<'a> {
-    place: &'a Place,
+    place: &'a DataLocation,
     pub(crate) kind: PlaceKind,
     /// The readable manifests, oldest first.
     pub(crate) manifests: Vec<Manifest>,
     /// The keys of the manifests that cannot be read.
     pub(crate) damaged: Vec<String>,
-    report: Reporter<'a>,
+    report: ProgressReporter<'a>,
 }
 
 /// One copy of a tenant, or of the list of tenants and tokens. Later snapshots refer to the same copy until a backup run makes a new one.
@@ -42,7 +42,7 @@ impl PartVersion<'_> {
 }
 
 impl<'a> History<'a> {
-    pub(crate) async fn read(place: &'a Place, report: Reporter<'a>) -> anyhow::Result<Self> {
+    pub(crate) async fn read(place: &'a DataLocation, report: ProgressReporter<'a>) -> anyhow::Result<Self> {
         let mut history = Self { place, kind: place.kind().await?, manifests: Vec::new(), damaged: Vec::new(), report };
         if history.kind != PlaceKind::Snapshots {
             history.manifests.push(history.describe_layout().await?);
@@ -67,14 +67,14 @@ impl<'a> History<'a> {
     /// Builds a manifest for a plain copy that has no manifests. The time of each tenant's copy is estimated from the newest object in its
     /// catalog.
     async fn describe_layout(&self) -> anyhow::Result<Manifest> {
-        let Place { bucket, catalog, .. } = self.place;
+        let DataLocation { bucket, catalog, .. } = self.place;
         let mut manifest = Manifest { number: 1, ..Manifest::default() };
         let directory = self.read_directory_if_intact().await?;
         for tenant in catalog.tenants().await? {
             let written = bucket.list(&format!("tenants/{tenant}/catalog/")).await?;
             let at_ms = written.iter().map(|entry| entry.last_modified_ms).max().unwrap_or_default();
-            let state = catalog.read_copy(&tenant).await?.unwrap_or_default();
-            let part = Part { at_ms, settings: directory.settings_of(&tenant), ..Part::measure(&state) };
+            let state = catalog.read_backup_copy(&tenant).await?.unwrap_or_default();
+            let part = Part { at_ms, settings: directory.tenant_settings(&tenant), ..Part::measure(&state) };
             manifest.at_ms = manifest.at_ms.max(at_ms);
             manifest.tenants.insert(tenant.to_string(), part);
         }
@@ -87,7 +87,7 @@ impl<'a> History<'a> {
         let directory = self.read_directory_if_intact().await?;
         if let Some(manifest) = self.manifests.last_mut() {
             for tenant in tenants {
-                let part = || Part { settings: directory.settings_of(tenant), ..Part::default() };
+                let part = || Part { settings: directory.tenant_settings(tenant), ..Part::default() };
                 manifest.tenants.entry(tenant.to_string()).or_insert_with(part);
             }
             let segments = self.place.bucket.list("log/").await?;
@@ -98,9 +98,9 @@ impl<'a> History<'a> {
 
     /// Reads the list of tenants and tokens, and returns an empty list if it is damaged. A restore reads it again later, and reports the
     /// damage then.
-    async fn read_directory_if_intact(&self) -> anyhow::Result<DirectoryCopy> {
-        match DirectoryCopy::read(&self.place.bucket).await {
-            Err(error) if error.code == ErrorCode::DataLoss => Ok(DirectoryCopy::default()),
+    async fn read_directory_if_intact(&self) -> anyhow::Result<TenantDirectoryCopy> {
+        match TenantDirectoryCopy::read(&self.place.bucket).await {
+            Err(error) if error.code == ErrorCode::DataLoss => Ok(TenantDirectoryCopy::default()),
             read => Ok(read?),
         }
     }
@@ -118,9 +118,9 @@ impl<'a> History<'a> {
     /// `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
-        let lives = versions.chunk_by(|a, b| a.part.settings.life() == b.part.settings.life());
+        let lives = versions.chunk_by(|a, b| a.part.settings.life_number() == b.part.settings.life_number());
         let describe = |version: &PartVersion<'_>| {
-            format!("life {} with --at {}", version.part.settings.life(), format_timestamp(version.date().at_ms))
+            format!("life {} with --at {}", version.part.settings.life_number(), format_timestamp(version.date().at_ms))
         };
         let lives = Vec::from_iter(lives.filter_map(<[_]>::last).map(describe));
         (lives.len() > 1).then(|| format!("this tenant name was used more than once. Select {}", lives.join(", or ")))
@@ -147,9 +147,9 @@ impl<'a> History<'a> {
 
     /// Returns the tenants and tokens in the copy that `part` describes. Also returns the objects that record their changes and their
     /// usage. If the copy has no index, everything is read from the keys that servers use.
-    pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(DirectoryCopy, Vec<IndexEntry>)> {
+    pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(TenantDirectoryCopy, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
-            let directory = match DirectoryCopy::read(&self.place.bucket).await {
+            let directory = match TenantDirectoryCopy::read(&self.place.bucket).await {
                 Err(error) if error.code == ErrorCode::DataLoss => bail!(DamagedObject(error.message)),
                 read => read?,
             };

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_object_storage::{Bucket, ObjectEntry};
 use serde::{Deserialize, Serialize};
 
-use crate::Reporter;
+use crate::ProgressReporter;
 use crate::objects::{Digest, ExpectedContent, SourceObject, is_missing_or_damaged, is_not_found};
 use crate::stored_block::parse_block_key;
 
@@ -88,7 +88,7 @@ impl OwnedObjects<'_> {
         document: &IndexEntry,
         target: &Bucket,
         key: &str,
-        report: Reporter<'_>,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<IndexEntry> {
         let digest = self.find(document, async |source| source.copy_to(target, key, report).await).await?;
         let copy = document.with_digest(digest);
@@ -119,7 +119,7 @@ impl Index {
             .map_err(|why| anyhow!("cannot read the tenant's catalog from the snapshot: {why}"))
     }
 
-    pub(crate) fn directory(&self) -> anyhow::Result<DirectoryCopy> {
+    pub(crate) fn directory(&self) -> anyhow::Result<TenantDirectoryCopy> {
         serde_json::from_str(&self.state).context("cannot read the tenants and tokens from the snapshot")
     }
 

@@ -2,15 +2,15 @@
 //! Documents are only listed, so the results have no checksums.
 
 use anyhow::{bail, ensure};
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::{self, EMPTIED, REMOVED};
+use flamelake_catalog::delete_objects::{self, EMPTIED_FILE_PREFIX, REMOVED_FILE_PREFIX};
 use flamelake_model::TenantId;
 use flamelake_object_storage::ObjectEntry;
 
 use crate::index::{Index, IndexEntry, OwnedObjects};
 use crate::place::PlaceKind;
-use crate::{Place, Reporter};
+use crate::{DataLocation, ProgressReporter};
 
 pub(crate) const ADMIN: &str = "admin/";
 /// The folders of a tenant that are not copied as documents, because they are handled separately or the compactor recreates them.
@@ -21,7 +21,7 @@ const INDEXES: [&str; 2] = ["findings", "recording-rules"];
 /// Maximum number of attempts to read or copy data that servers are changing concurrently.
 pub(crate) const ATTEMPTS_MAX: u32 = 10;
 
-impl Place {
+impl DataLocation {
     pub(crate) fn objects_of<'a>(&'a self, owner: &'a str) -> OwnedObjects<'a> {
         OwnedObjects { bucket: &self.bucket, owner }
     }
@@ -31,11 +31,11 @@ impl Place {
         &self,
         tenant: &TenantId,
         kind: PlaceKind,
-        report: Reporter<'_>,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<IndexEntry>)> {
         // In a backup, read the catalog exactly as it is stored. The usual repair would add the blocks that an interrupted backup run has
         // left behind.
-        let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_copy(tenant).await? };
+        let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_backup_copy(tenant).await? };
         let (state, mut documents) = match copy {
             Some(state) => {
                 ensure!(state.version > 0, "the tenant's first backup has not been completed");
@@ -50,14 +50,16 @@ impl Place {
     async fn read_catalog_and_deletes(
         &self,
         tenant: &TenantId,
-        report: Reporter<'_>,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
         // The catalog and the progress of delete requests must be from the same moment. If a delete advanced between the two reads, it
         // could claim to have rewritten blocks that the catalog still lists. So list the objects of the deletes before and after reading
         // the catalog, and compare.
         let count_steps = |deletes: &[ObjectEntry]| {
             let names = deletes.iter().filter_map(|entry| entry.key.rsplit('/').next());
-            names.filter(|name| !name.starts_with(REMOVED) && !name.starts_with(EMPTIED)).count()
+            names
+                .filter(|name| !name.starts_with(REMOVED_FILE_PREFIX) && !name.starts_with(EMPTIED_FILE_PREFIX))
+                .count()
         };
         for _ in 0..ATTEMPTS_MAX {
             let before = self.list_deletes(tenant).await?;
@@ -67,14 +69,14 @@ impl Place {
                 for (block, reason) in kept {
                     report.note(format!("{tenant}: block {block} is not in the catalog, and is skipped: {reason}"));
                 }
-                return Ok((state.into_copy(), deletes));
+                return Ok((state.into_backup_copy(), deletes));
             }
         }
         bail!("cannot read a consistent state of the tenant, because its delete requests keep changing: try again")
     }
 
     pub(crate) async fn list_deletes(&self, tenant: &TenantId) -> anyhow::Result<Vec<ObjectEntry>> {
-        Ok(self.bucket.list(&delete_objects::folder(tenant)).await?)
+        Ok(self.bucket.list(&delete_objects::deletes_folder(tenant)).await?)
     }
 
     /// Lists the documents other than deletes: settings, rules, findings, uploaded files and symbols.
@@ -94,9 +96,9 @@ impl Place {
 
     /// Lists what a snapshot must copy besides the tenants' data. That is `directory` (the list of tenants and tokens), the change records
     /// up to its version, and the usage records.
-    pub(crate) async fn list_directory(&self, directory: &DirectoryCopy) -> anyhow::Result<Index> {
+    pub(crate) async fn list_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
-        entries.retain(|entry| !directory.is_later_change(&entry.key));
+        entries.retain(|entry| !directory.is_key_of_later_change(&entry.key));
         let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }

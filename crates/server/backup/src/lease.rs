@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use futures::future::{Either, select};
 
-use crate::{Place, Reporter};
+use crate::{DataLocation, ProgressReporter};
 
 const RENEW_EVERY: Duration = Duration::from_secs(3);
 const TAKEN_OVER: &str =
@@ -50,12 +50,12 @@ impl Activity {
 /// A lease on a backup. It is valid for as long as its object is rewritten regularly.
 #[derive(Debug)]
 pub(crate) struct Lease<'a> {
-    place: &'a Place,
+    place: &'a DataLocation,
     key: String,
 }
 
 impl<'a> Lease<'a> {
-    pub(crate) async fn announce(place: &'a Place, activity: Activity) -> anyhow::Result<Self> {
+    pub(crate) async fn announce(place: &'a DataLocation, activity: Activity) -> anyhow::Result<Self> {
         // Use a new key for each lease, because some object stores allow only one write per key and second.
         let key = format!("{}{:032x}", activity.folder(), place.clock.random());
         place.bucket.put(&key, Bytes::new()).await?;
@@ -63,7 +63,10 @@ impl<'a> Lease<'a> {
     }
 
     /// Acquires the lease for writing, and waits while another backup run holds it.
-    pub(crate) async fn take_for_writing(place: &'a Place, report: Reporter<'_>) -> anyhow::Result<Self> {
+    pub(crate) async fn take_for_writing(
+        place: &'a DataLocation,
+        report: ProgressReporter<'_>,
+    ) -> anyhow::Result<Self> {
         let mut has_waited = false;
         loop {
             let lease = Self::announce(place, Activity::Writing).await?;

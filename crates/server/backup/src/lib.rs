@@ -1,4 +1,4 @@
-//! Backups and restores (docs/design/backup.md). A [`Backup`] adds a snapshot to a backup location, and a [`Restore`] copies a snapshot
+//! Backups and restores (docs/design/backup.md). A [`BackupRequest`] adds a snapshot to a backup location, and a [`RestoreRequest`] copies a snapshot
 //! back into a storage.
 //!
 //! In both operations, each tenant succeeds or fails independently. The decisions are pure functions with unit tests:
@@ -37,8 +37,8 @@ mod lease;
 mod backup;
 mod restore;
 
-pub use backup::{Backup, BackupOutcomes};
+pub use backup::{BackupOutcomes, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
-pub use place::Place;
-pub use progress::{Event, Progress, Reporter, format_timestamp};
-pub use restore::{Restore, RestoreCounts, Undo};
+pub use place::DataLocation;
+pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};
+pub use restore::{RestoreCounts, RestoreRequest, UndoList};

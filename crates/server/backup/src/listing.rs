@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::history::History;
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
-use crate::{Place, Reporter, format_timestamp};
+use crate::{DataLocation, ProgressReporter, format_timestamp};
 
 /// One line of the list of snapshots.
 #[derive(Debug, Serialize)]
@@ -33,9 +33,9 @@ pub struct SnapshotSummary {
 
 /// Lists the snapshots, oldest first. If `tenants` is not empty, only these tenants are shown, and only the runs that copied one of them.
 pub fn list_snapshots<'a>(
-    backup: &'a Place,
+    backup: &'a DataLocation,
     tenants: &'a [TenantId],
-    report: Reporter<'a>,
+    report: ProgressReporter<'a>,
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SnapshotSummary>>> {
     Box::pin(async move {
         let history = History::read(backup, report).await?;
@@ -53,7 +53,7 @@ pub fn list_snapshots<'a>(
 
 /// Reports damaged snapshot descriptions, snapshot times from a wrong clock, failures of the last backup run, and tenant names that were
 /// reused.
-fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool, report: Reporter<'_>) {
+fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool, report: ProgressReporter<'_>) {
     for key in &history.damaged {
         report.fault(format!("the manifest {key} is damaged"));
     }
@@ -83,7 +83,7 @@ fn summarise(manifest: &Manifest, is_wanted: &dyn Fn(&str) -> bool) -> SnapshotS
         source: manifest.source.clone(),
         profiles: parts().map(|(name, part)| (name.clone(), part.profiles)).collect(),
         bytes: parts().map(|(_, part)| part.bytes).sum(),
-        lives: parts().map(|(name, part)| (name.clone(), part.settings.life())).collect(),
+        lives: parts().map(|(name, part)| (name.clone(), part.settings.life_number())).collect(),
         older: older.map(|(name, part)| (name.clone(), part.at_ms)).collect(),
         failures,
     }

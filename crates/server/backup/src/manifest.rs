@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use flamelake_admin::TenantSettings;
-use flamelake_block::meta::{check_checksum, with_checksum};
+use flamelake_block::meta::{add_checksum_to_json, has_valid_checksum};
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, ObjectEntry};
@@ -88,7 +88,7 @@ impl Manifest {
         let key = &entry.key;
         let bytes = bucket.get(key).await?;
         ensure!(
-            check_checksum(&bytes) == Some(true),
+            has_valid_checksum(&bytes) == Some(true),
             DamagedObject(format!("{key}: the checksum differs from the recorded value"))
         );
         let known = serde_json::from_slice::<Self>(&bytes).ok().filter(|manifest| manifest.format == FORMAT);
@@ -114,7 +114,7 @@ impl Manifest {
     }
 
     pub(crate) async fn write(&self, bucket: &Bucket) -> anyhow::Result<()> {
-        write_and_compare(bucket, &self.key(), with_checksum(&serde_json::to_vec(self)?).into()).await
+        write_and_compare(bucket, &self.key(), add_checksum_to_json(&serde_json::to_vec(self)?).into()).await
     }
 
     /// Returns this snapshot's entry for the tenant named `owner`. For [`DIRECTORY`], it returns the entry for the list of tenants and
@@ -145,7 +145,7 @@ impl Part {
     /// Returns an entry in which only the number of profiles and the size are set, both summed over the catalog's blocks.
     pub(crate) fn measure(state: &CatalogState) -> Self {
         Self {
-            profiles: state.blocks.values().map(|meta| meta.profiles()).sum(),
+            profiles: state.blocks.values().map(|meta| meta.profile_count()).sum(),
             bytes: state.blocks.values().map(|meta| meta.bytes).sum(),
             ..Self::default()
         }

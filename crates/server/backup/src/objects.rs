@@ -4,10 +4,10 @@ use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::Bytes;
 use flamelake_block::meta::FileMeta;
 use flamelake_block::reader::ReadError;
-use flamelake_block::verify::verify_piece;
-use flamelake_object_storage::{Bucket, StorageError, Upload};
+use flamelake_block::verify::find_checksum_mismatch;
+use flamelake_object_storage::{Bucket, ObjectUpload, StorageError};
 
-use crate::Reporter;
+use crate::ProgressReporter;
 use crate::progress::count;
 
 const PIECE_BYTES: u64 = 8 << 20;
@@ -53,12 +53,17 @@ impl SourceObject<'_> {
         if self.bytes <= PIECE_BYTES { Ok(self.read_whole().await?.1) } else { self.read_pieces(None).await }
     }
 
-    pub(crate) async fn copy_to(self, bucket: &Bucket, key: &str, report: Reporter<'_>) -> anyhow::Result<Digest> {
+    pub(crate) async fn copy_to(
+        self,
+        bucket: &Bucket,
+        key: &str,
+        report: ProgressReporter<'_>,
+    ) -> anyhow::Result<Digest> {
         if self.bytes <= PIECE_BYTES {
             let (content, digest) = self.read_whole().await?;
             return put(bucket, key, content, report).await.map(|()| digest);
         }
-        let mut upload = bucket.upload(key).await?;
+        let mut upload = bucket.start_upload(key).await?;
         match self.read_pieces(Some((&mut upload, report))).await {
             Ok(digest) => {
                 count(&report.progress.objects, 1);
@@ -80,7 +85,10 @@ impl SourceObject<'_> {
         Ok((content, digest))
     }
 
-    async fn read_pieces(self, mut upload: Option<(&mut Upload, Reporter<'_>)>) -> anyhow::Result<Digest> {
+    async fn read_pieces(
+        self,
+        mut upload: Option<(&mut ObjectUpload, ProgressReporter<'_>)>,
+    ) -> anyhow::Result<Digest> {
         // Check the size first. Reading beyond the end of a truncated object would be reported as an error of the object store, not as
         // damage.
         if let Some(found) = self.bucket.head(self.key).await?.filter(|found| found.bytes != self.bytes) {
@@ -107,7 +115,7 @@ impl SourceObject<'_> {
 
     fn check_piece(self, offset: u64, piece: &[u8]) -> Result<(), DamagedObject> {
         let ExpectedContent::BlockFile(file) = self.expected else { return Ok(()) };
-        verify_piece(file, offset, piece).map_or(Ok(()), |fault| Err(DamagedObject(fault)))
+        find_checksum_mismatch(file, offset, piece).map_or(Ok(()), |fault| Err(DamagedObject(fault)))
     }
 
     fn check_whole(self, digest: &Digest) -> Result<(), DamagedObject> {
@@ -125,7 +133,12 @@ impl SourceObject<'_> {
     }
 }
 
-pub(crate) async fn put(bucket: &Bucket, key: &str, content: Bytes, report: Reporter<'_>) -> anyhow::Result<()> {
+pub(crate) async fn put(
+    bucket: &Bucket,
+    key: &str,
+    content: Bytes,
+    report: ProgressReporter<'_>,
+) -> anyhow::Result<()> {
     count(&report.progress.bytes, content.len() as u64);
     count(&report.progress.objects, 1);
     Ok(bucket.put(key, content).await?)

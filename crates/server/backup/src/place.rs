@@ -20,7 +20,7 @@ const NO_ROOM: &str = "cannot write blocks to a temporary folder: set TMPDIR to 
 
 /// A folder or bucket that holds either the data of servers or a backup.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct DataLocation {
     /// The folder, or the bucket and prefix, as shown to the operator.
     pub(crate) name: String,
     pub(crate) bucket: Bucket,
@@ -31,7 +31,7 @@ pub struct Place {
     _folder: Option<Arc<TempDir>>,
 }
 
-/// The kind of data in a [`Place`].
+/// The kind of data in a [`DataLocation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlaceKind {
     /// The data of servers, a plain copy of that data, or an empty location.
@@ -42,7 +42,7 @@ pub(crate) enum PlaceKind {
     Snapshots,
 }
 
-impl Place {
+impl DataLocation {
     /// `name` describes the location in messages. `logs` are the write-ahead logs that belong to the data in `bucket`.
     pub fn new(
         name: String,

@@ -7,16 +7,16 @@ use flamelake_model::TenantId;
 
 /// The receiver of a run's progress and events.
 #[derive(Clone, Copy)]
-pub struct Reporter<'a> {
+pub struct ProgressReporter<'a> {
     /// Counters that the run updates continuously.
-    pub progress: &'a Progress,
+    pub progress: &'a ProgressCounters,
     /// Called for each event as it happens.
-    pub listener: &'a dyn Fn(Event),
+    pub listener: &'a dyn Fn(ProgressEvent),
 }
 
 /// Counters that show the progress of a backup or restore.
 #[derive(Debug, Default)]
-pub struct Progress {
+pub struct ProgressCounters {
     /// The number of write-ahead log segments that were read.
     pub segments: AtomicU64,
     /// The total size of the blocks that must be copied. It grows as the run starts on further tenants.
@@ -31,7 +31,7 @@ pub struct Progress {
 
 /// An event of a backup or restore that is shown to the operator.
 #[derive(Debug)]
-pub enum Event {
+pub enum ProgressEvent {
     /// A backup has copied the tenant.
     Copied {
         /// The tenant.
@@ -58,22 +58,22 @@ pub enum Event {
     Fault(String),
 }
 
-impl Reporter<'_> {
+impl ProgressReporter<'_> {
     /// Returns a reporter that discards all events and only counts in `progress`. It is used for copies into temporary folders.
-    pub(crate) fn silent(progress: &Progress) -> Reporter<'_> {
-        Reporter { progress, listener: &|_| () }
+    pub(crate) fn silent(progress: &ProgressCounters) -> ProgressReporter<'_> {
+        ProgressReporter { progress, listener: &|_| () }
     }
 
     pub(crate) fn note(self, text: String) {
-        (self.listener)(Event::Note(text));
+        (self.listener)(ProgressEvent::Note(text));
     }
 
     pub(crate) fn fault(self, text: String) {
-        (self.listener)(Event::Fault(text));
+        (self.listener)(ProgressEvent::Fault(text));
     }
 }
 
-impl std::fmt::Debug for Reporter<'_> {
+impl std::fmt::Debug for ProgressReporter<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.progress.fmt(f)
     }

@@ -29,13 +29,13 @@ use anyhow::ensure;
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 
-pub use self::undo::Undo;
+pub use self::undo::UndoList;
 use crate::history::History;
 use crate::lease::{Activity, Lease};
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{Place, Progress, Reporter};
+use crate::{DataLocation, ProgressCounters, ProgressReporter};
 
 const TENANTS_AT_ONCE: usize = 4;
 /// Maximum number of blocks or documents of one tenant that are read or copied at the same time.
@@ -43,11 +43,11 @@ const OBJECTS_AT_ONCE: usize = 4;
 
 /// The parameters of a restore, which copies a snapshot from a backup into a storage.
 #[derive(Debug)]
-pub struct Restore<'a> {
+pub struct RestoreRequest<'a> {
     /// A backup, or a plain copy of a storage.
-    pub backup: &'a Place,
+    pub backup: &'a DataLocation,
     /// The storage to restore into.
-    pub storage: &'a Place,
+    pub storage: &'a DataLocation,
     /// The tenants to restore. If the set is empty, all tenants and the directory are restored.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--as`: restore the tenant under this name. `tenants` must then have exactly one entry.
@@ -55,11 +55,11 @@ pub struct Restore<'a> {
     /// The flag `--at`: use the newest snapshot up to this time. With `None`, the newest snapshot that contains the requested data is used.
     pub at_ms: Option<i64>,
     /// The flag `--undo`: later deletes, revocations and removals that the restore must not apply.
-    pub undo: Undo,
+    pub undo: UndoList,
     /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
     pub evidence_of_use: Option<String>,
     /// Receives progress and events.
-    pub report: Reporter<'a>,
+    pub report: ProgressReporter<'a>,
 }
 
 /// The result of a restore's final check: how many profiles were expected, and how many were found.
@@ -74,7 +74,7 @@ pub struct RestoreCounts {
 /// The state that all steps of one restore share.
 #[derive(Debug)]
 struct Run<'a> {
-    request: &'a Restore<'a>,
+    request: &'a RestoreRequest<'a>,
     history: &'a History<'a>,
     /// The rows in the write-ahead logs of the backup. There are some only if the backup is a file-by-file copy of the servers' bucket.
     backup_logs: Spool,
@@ -94,7 +94,7 @@ struct TenantOutcome {
     restored: Option<RestoreCounts>,
 }
 
-impl<'a> Restore<'a> {
+impl<'a> RestoreRequest<'a> {
     /// Restores as much as possible. Fails at the end unless every tenant has all expected profiles and documents.
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<RestoreCounts>> {
         Box::pin(async move {
@@ -134,7 +134,8 @@ impl<'a> Restore<'a> {
 
         // As in a backup, the logs are read before any catalog.
         let targets = self.tenants.iter().map(|tenant| self.target_of(tenant).clone()).collect();
-        let storage_logs = Spool::read_logs(self.storage, &targets, Reporter::silent(&Progress::default())).await?;
+        let storage_logs =
+            Spool::read_logs(self.storage, &targets, ProgressReporter::silent(&ProgressCounters::default())).await?;
         let open_log = self.storage.find_open_log().await?.map(|log| format!("the write-ahead log {log} is open"));
         let run = Run {
             request: self,

@@ -15,13 +15,13 @@ use bytes::Bytes;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
 use flamelake_ingester::BlockBuilder;
-use flamelake_journal::{JournalError, OldEpoch, Segment, older_epochs};
+use flamelake_journal::{JournalError, OldEpoch, Segment, open_older_epochs};
 use flamelake_model::TenantId;
 use futures::StreamExt as _;
 
 use crate::objects::put;
 use crate::progress::count;
-use crate::{Place, Reporter};
+use crate::{DataLocation, ProgressReporter};
 
 const NO_ROOM: &str = "cannot copy the write-ahead logs to a temporary file: set TMPDIR to a folder with free space";
 /// Maximum memory for buffered log rows. Above it, the rows are written as a block.
@@ -43,15 +43,15 @@ pub(crate) struct Spool {
 impl Spool {
     /// Reads the frames of the `wanted` tenants, or of all if that set is empty.
     pub(crate) async fn read_logs(
-        place: &Place,
+        place: &DataLocation,
         wanted: &BTreeSet<TenantId>,
-        report: Reporter<'_>,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<Self> {
         let file = tempfile::tempfile().context(NO_ROOM)?;
         let mut spool = Self { file, end: 0, tenants: BTreeMap::new(), damage: Vec::new() };
         for logs in &place.logs {
             for ingester in logs.ingesters().await? {
-                for epoch in older_epochs(logs, &ingester, None).await? {
+                for epoch in open_older_epochs(logs, &ingester, None).await? {
                     spool
                         .read_log(&epoch, wanted, report)
                         .await
@@ -66,7 +66,7 @@ impl Spool {
         &mut self,
         epoch: &OldEpoch,
         wanted: &BTreeSet<TenantId>,
-        report: Reporter<'_>,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let log = epoch.log_name();
         let mut segments = epoch.segments(0).await?;
@@ -127,8 +127,8 @@ impl Spool {
         &self,
         tenant: &TenantId,
         state: &mut CatalogState,
-        target: &Place,
-        report: Reporter<'_>,
+        target: &DataLocation,
+        report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let store = async |builder: &BlockBuilder, state: &mut CatalogState| {
             for block in builder.take_blocks(&target.catalog, state)? {
@@ -136,7 +136,7 @@ impl Spool {
                     let key = format!("{}{name}", block_folder(tenant, block.meta.ulid));
                     put(&target.bucket, &key, bytes, report).await?;
                 }
-                state.add_flush(&Arc::new(block.meta));
+                state.add_flushed_block(&Arc::new(block.meta));
             }
             anyhow::Ok(())
         };
@@ -144,7 +144,7 @@ impl Spool {
         for (log, segments) in self.tenants.get(tenant).into_iter().flatten() {
             for (seq, places) in segments.range(state.watermark(log) + 1..) {
                 builder.add(log, *seq, &self.frames(places)?)?;
-                if builder.bytes() > BUILDER_BYTES_MAX {
+                if builder.buffered_bytes() > BUILDER_BYTES_MAX {
                     store(&builder, state).await?;
                 }
             }

@@ -1,13 +1,13 @@
 //! Verifies and copies whole blocks. `block.json` has the checksums of the other files, and marks the block as complete.
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, META_FILE, Ulid, with_checksum};
+use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, META_FILE, Ulid, add_checksum_to_json};
 use flamelake_block::writer::block_folder;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use serde_json::{Map, Value, json};
 
-use crate::Reporter;
+use crate::ProgressReporter;
 use crate::objects::{DamagedObject, Digest, ExpectedContent, SourceObject, put};
 
 /// A block in a bucket, with its whole `block.json`.
@@ -45,13 +45,18 @@ impl StoredBlock {
     }
 
     /// Copies the block to the same keys in `bucket`. `block.json` is written last.
-    pub(crate) async fn copy_to(&self, bucket: &Bucket, report: Reporter<'_>) -> anyhow::Result<()> {
+    pub(crate) async fn copy_to(&self, bucket: &Bucket, report: ProgressReporter<'_>) -> anyhow::Result<()> {
         self.copy_tables(bucket, &self.folder, report).await?;
         put(bucket, &format!("{}{META_FILE}", self.folder), self.description.clone(), report).await
     }
 
     /// Copies all files but `block.json` into `folder`.
-    pub(crate) async fn copy_tables(&self, bucket: &Bucket, folder: &str, report: Reporter<'_>) -> anyhow::Result<()> {
+    pub(crate) async fn copy_tables(
+        &self,
+        bucket: &Bucket,
+        folder: &str,
+        report: ProgressReporter<'_>,
+    ) -> anyhow::Result<()> {
         for file in &self.meta.files {
             let from = format!("{}{}", self.folder, file.name);
             let to = format!("{folder}{}", file.name);
@@ -69,7 +74,7 @@ impl StoredBlock {
         fields.insert("tenant".to_owned(), json!(address.tenant.as_str()));
         fields.insert("log_ranges".to_owned(), json!([range]));
         fields.insert("sources".to_owned(), json!([]));
-        let description = Bytes::from(with_checksum(&serde_json::to_vec(&fields)?));
+        let description = Bytes::from(add_checksum_to_json(&serde_json::to_vec(&fields)?));
         let meta = BlockMeta::from_json(&description)?;
         let folder = block_folder(address.tenant, address.id);
         Ok(Self { bucket: address.bucket.clone(), folder, meta, description })

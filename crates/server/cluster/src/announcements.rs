@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_model::SECOND_NS;
-use flamelake_ring::{Announcement, RingHandle, RingKey, Snapshot};
+use flamelake_ring::{MemberAnnouncement, RingHandle, RingHash, RingSnapshot};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -37,7 +37,7 @@ impl Announcements {
 
     /// Returns the number of ingesters that all distributors use for a profile. If this distributor needs more, it also schedules an
     /// announcement of the higher number.
-    pub(crate) fn shards(&self, RingKey(key): RingKey, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
+    pub(crate) fn shards(&self, RingHash(key): RingHash, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
         let mut spreads = self.spreads.lock();
         if spreads.require(key, needed, now_ns / SECOND_NS) {
             self.changed.notify_one();
@@ -47,11 +47,11 @@ impl Announcements {
 
     /// Reads what the other members have published in `snapshot`, and returns what this process must publish. `routes` is true for a
     /// distributor, which is the only role that needs to know over how many ingesters a tenant is spread.
-    pub(crate) fn exchange(&self, snapshot: &Snapshot, routes: bool, now_ns: i64) -> Announcement {
+    pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> MemberAnnouncement {
         let members = snapshot.members().iter().filter(|_| routes);
         let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();
         let spreads = self.spreads.lock().exchange(&in_ring, now_ns / SECOND_NS);
-        Announcement { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
+        MemberAnnouncement { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
     }
 
     /// Publishes this process's announcement whenever it changes. Runs for as long as the process is a member.
@@ -62,7 +62,7 @@ impl Announcements {
         routes: bool,
         clock: &SharedClock,
     ) {
-        let mut published = Announcement::default();
+        let mut published = MemberAnnouncement::default();
         loop {
             let snapshot = ring.snapshot();
             let own = self.exchange(&snapshot, routes, clock.unix_nanos());
@@ -70,7 +70,7 @@ impl Announcements {
                 tokio::select! {
                     biased;
                     () = self.changed.notified() => {}
-                    _ = ring.until(|newest| !std::ptr::eq(newest, &*snapshot)) => {}
+                    _ = ring.wait_for_snapshot(|newest| !std::ptr::eq(newest, &*snapshot)) => {}
                 }
                 continue;
             }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
-use flamelake_ingester::{Ingester, Registrar};
-use flamelake_ring::{Instance, MemberId, Ring, RingError, RingHandle, Role, State};
+use flamelake_ingester::{Ingester, RingRegistrar};
+use flamelake_ring::{MemberId, MemberIdentity, Ring, RingError, RingHandle, Role, State};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
@@ -15,7 +15,7 @@ use crate::admission::{Admission, AdmittingIngester, AdmittingSingleIngester};
 use crate::members::RingMembers;
 use crate::recovery::Recoverer;
 use crate::registration::Registration;
-use crate::remote::Remote;
+use crate::remote::MemberConnector;
 
 /// How long a stopping process tries to update the ring. If that fails, the other members notice when its lease expires.
 const RING_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +41,7 @@ pub struct ClusterDeps {
     /// The list of members.
     pub ring: Ring,
     /// The connections to other members.
-    pub remote: Arc<dyn Remote>,
+    pub remote: Arc<dyn MemberConnector>,
     /// The source of time for timeouts and retries.
     pub clock: SharedClock,
 }
@@ -51,7 +51,7 @@ pub struct ClusterDeps {
 pub struct Cluster {
     config: ClusterConfig,
     ring: Ring,
-    instance: Instance,
+    instance: MemberIdentity,
     members: Arc<RingMembers>,
     registration: Arc<Registration>,
     admission: Admission,
@@ -64,7 +64,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates the cluster state. The process can see the members, but has not joined yet.
-    pub fn new(config: ClusterConfig, instance: Instance, deps: ClusterDeps) -> Self {
+    pub fn new(config: ClusterConfig, instance: MemberIdentity, deps: ClusterDeps) -> Self {
         let ClusterDeps { ring, remote, clock } = deps;
         let admission = Admission::default();
         let members =
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// A handle for reading the ring.
-    pub fn handle(&self) -> RingHandle {
+    pub fn ring_handle(&self) -> RingHandle {
         self.ring.handle()
     }
 
@@ -106,24 +106,24 @@ impl Cluster {
     }
 
     /// Whether this is a single server.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_single_server(&self) -> bool {
         self.config.is_alone
     }
 
     /// Returns the hook with which the ingester rejoins the cluster after another ingester has taken it for lost and closed its write-ahead
     /// log.
-    pub fn registrar(&self) -> Arc<dyn Registrar> {
+    pub fn registrar(&self) -> Arc<dyn RingRegistrar> {
         Arc::clone(&self.registration) as _
     }
 
     /// Wraps this process's ingester so that it admits pushes only while it is registered. Also makes it available to the other
     /// roles of this process.
-    pub fn admit(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
+    pub fn wrap_ingester_with_admission(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         let admission = self.admission.clone();
         let admitting: Arc<dyn IngesterApi> = if self.config.is_alone {
             Arc::new(AdmittingSingleIngester { inner: ingester, admission })
         } else {
-            Arc::new(AdmittingIngester { inner: ingester, admission, ring: self.handle() })
+            Arc::new(AdmittingIngester { inner: ingester, admission, ring: self.ring_handle() })
         };
         self.members.set_ingester(Arc::clone(&admitting));
         admitting
@@ -132,7 +132,7 @@ impl Cluster {
     /// Creates the task that uses this process's ingester to recover the logs of lost ingesters.
     pub(crate) fn recoverer(&self, ingester: &Arc<Ingester>) -> Recoverer {
         Recoverer {
-            ring: self.handle(),
+            ring: self.ring_handle(),
             own: self.instance.id.clone(),
             ingester: Arc::clone(ingester),
             members: self.members(),
@@ -151,7 +151,7 @@ impl Cluster {
     /// push is routed.
     pub(crate) fn announcer(&self) -> impl Future<Output = ()> + use<> {
         let members = self.members();
-        let ring = self.handle();
+        let ring = self.ring_handle();
         let registration = Arc::clone(&self.registration);
         let routes = self.instance.roles.contains(&Role::Distributor);
         let clock = SharedClock::clone(&self.clock);
@@ -160,13 +160,13 @@ impl Cluster {
     }
 
     /// Returns when another process has registered with this process's id.
-    pub async fn superseded(&self) {
+    pub async fn wait_until_superseded(&self) {
         self.registration.superseded().await;
     }
 
     /// Stops accepting pushes and changes the state to `LEAVING`, so that other members send their work elsewhere.
     #[boxed]
-    pub async fn retire(&self) {
+    pub async fn stop_accepting_work(&self) {
         self.admission.close();
         run_with_timeout(
             &self.clock,
@@ -178,7 +178,7 @@ impl Cluster {
     }
 
     /// Sets whether the process commits all rows and leaves the ring when it stops. This overrides the configuration.
-    pub fn prepare_to_leave(&self, leaves: bool) {
+    pub fn set_leaves_at_stop(&self, leaves: bool) {
         self.leaves.store(leaves, Ordering::Relaxed);
     }
 
@@ -201,7 +201,7 @@ impl Cluster {
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
         self.is_stop_requested.store(true, Ordering::Relaxed);
         if self.leaves_at_stop() {
-            self.leave(ingester, LINGER).await;
+            self.leave_ring(ingester, LINGER).await;
         }
     }
 
@@ -225,13 +225,13 @@ impl Cluster {
     /// Commits the ingester's rows, closes its log, leaves the ring, and keeps answering queries for `linger`. Returns `false` on failure.
     /// The process then stays a member, and its next start or a peer reads its log.
     #[boxed]
-    pub async fn leave(&self, ingester: Option<&Arc<Ingester>>, linger: Duration) -> bool {
+    pub async fn leave_ring(&self, ingester: Option<&Arc<Ingester>>, linger: Duration) -> bool {
         if let Some(ingester) = ingester
             && !run_with_timeout(
                 &self.clock,
                 "write all rows into blocks before leaving the ring",
                 self.config.commit_within,
-                ingester.finish(),
+                ingester.stop_pushes_and_flush(),
             )
             .await
         {

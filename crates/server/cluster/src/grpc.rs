@@ -7,26 +7,26 @@ use flamelake_api::roles::{IngesterApi, StoreGatewayApi};
 use flamelake_ingester::RemoteIngester;
 use flamelake_model::StatusError;
 use flamelake_ring::Member;
-use flamelake_rpc::peer::Peers;
+use flamelake_rpc::peer::PeerChannels;
 use flamelake_store_gateway::RemoteStoreGateway;
 
 use crate::member_rpc::{view, wait_for_epoch};
-use crate::remote::Remote;
+use crate::remote::MemberConnector;
 use crate::ring_view::{KnownIngester, RingView};
 
-/// The implementation of [`Remote`] that the server uses.
+/// The implementation of [`MemberConnector`] that the server uses.
 #[derive(Clone, Debug)]
-pub struct GrpcRemote(Peers);
+pub struct GrpcMemberConnector(PeerChannels);
 
-impl GrpcRemote {
+impl GrpcMemberConnector {
     /// Creates a client for other cluster members that uses the gRPC connections in `peers`.
-    pub fn new(peers: Peers) -> Self {
+    pub fn new(peers: PeerChannels) -> Self {
         Self(peers)
     }
 }
 
 #[async_trait]
-impl Remote for GrpcRemote {
+impl MemberConnector for GrpcMemberConnector {
     fn ingester(&self, _: &str, address: &str) -> Arc<dyn IngesterApi> {
         Arc::new(RemoteIngester::new(address, self.0.clone()))
     }
@@ -44,6 +44,6 @@ impl Remote for GrpcRemote {
     }
 
     fn keep_only(&self, is_member: &dyn Fn(&str) -> bool) {
-        self.0.keep_only(is_member);
+        self.0.retain_addresses(is_member);
     }
 }

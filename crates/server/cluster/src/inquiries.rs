@@ -1,4 +1,4 @@
-//! The client and server of the gRPC service through which a process sends a request to all members of the cluster ([`Inquiries`]).
+//! The client and server of the gRPC service through which a process sends a request to all members of the cluster ([`Broadcaster`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -8,10 +8,10 @@ use async_trait::async_trait;
 use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
-use flamelake_api::roles::inquiry::{Inquiries, InquiryHandler, Topic};
+use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster};
 use flamelake_model::StatusError;
 use flamelake_ring::{Member, MemberId, RingHandle, Role};
-use flamelake_rpc::peer::{self, Peers};
+use flamelake_rpc::peer::{self, PeerChannels};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
@@ -21,27 +21,27 @@ const ANSWER_BYTES_MAX: usize = 128 << 20;
 
 /// Sends broadcast requests to the members of the ring, and handles such requests from other members.
 #[derive(Debug)]
-pub struct RingInquiries {
+pub struct RingBroadcaster {
     ring: RingHandle,
     own_id: MemberId,
-    peers: Peers,
+    peers: PeerChannels,
     /// The handler of each topic. Handlers hold this struct to send requests of their own, so a strong reference would form a cycle.
-    respondents: Mutex<BTreeMap<u32, Weak<dyn InquiryHandler>>>,
+    respondents: Mutex<BTreeMap<u32, Weak<dyn BroadcastHandler>>>,
 }
 
-impl RingInquiries {
+impl RingBroadcaster {
     /// Creates the service. It answers no topic until [`register`](Self::register) is called.
-    pub fn new(ring: RingHandle, own_id: MemberId, peers: Peers) -> Arc<Self> {
+    pub fn new(ring: RingHandle, own_id: MemberId, peers: PeerChannels) -> Arc<Self> {
         Arc::new(Self { ring, own_id, peers, respondents: Mutex::default() })
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register(&self, topic: Topic, respondent: &Arc<impl InquiryHandler + 'static>) {
+    pub fn register(&self, topic: BroadcastTopic, respondent: &Arc<impl BroadcastHandler + 'static>) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(respondent) as _);
     }
 
     /// The service for the internal port.
-    pub fn service(self: Arc<Self>) -> InquiryServiceServer<Self> {
+    pub fn into_grpc_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
         InquiryServiceServer::from_arc(self)
     }
 
@@ -50,26 +50,31 @@ impl RingInquiries {
         Some(respondent.answer(request).await)
     }
 
-    async fn call(&self, member: &Member, topic: Topic, request: Vec<u8>) -> Result<Vec<u8>, StatusError> {
+    async fn call(&self, member: &Member, topic: BroadcastTopic, request: Vec<u8>) -> Result<Vec<u8>, StatusError> {
         let mut client =
             InquiryServiceClient::new(self.peers.channel(&member.address)?).max_decoding_message_size(ANSWER_BYTES_MAX);
-        let answer =
-            client.ask(peer::request(v1::AskRequest { topic: topic as u32, json: request.into() }, CALL_TIMEOUT)).await;
-        Ok(answer.map_err(|status| peer::call_error(member.id.as_str(), &status))?.into_inner().json.into())
+        let answer = client
+            .ask(peer::build_peer_request(v1::AskRequest { topic: topic as u32, json: request.into() }, CALL_TIMEOUT))
+            .await;
+        Ok(answer.map_err(|status| peer::error_from_peer_status(member.id.as_str(), &status))?.into_inner().json.into())
     }
 }
 
 #[async_trait]
-impl Inquiries for RingInquiries {
-    async fn ask_in_json(&self, topic: Topic, request: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
+impl Broadcaster for RingBroadcaster {
+    async fn ask_in_json(
+        &self,
+        topic: BroadcastTopic,
+        request: Vec<u8>,
+    ) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
         let role = match topic {
-            Topic::Admin => None,
-            Topic::Pushes => Some(Role::Distributor),
-            Topic::StoredBytes => Some(Role::Compactor),
+            BroadcastTopic::Admin => None,
+            BroadcastTopic::Pushes => Some(Role::Distributor),
+            BroadcastTopic::StoredBytes => Some(Role::Compactor),
         };
         let snapshot = self.ring.snapshot();
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
-        self.peers.keep_only(|address| others.iter().any(|member| member.address == address));
+        self.peers.retain_addresses(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
         let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
         let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);
@@ -83,9 +88,9 @@ impl Inquiries for RingInquiries {
 }
 
 #[async_trait]
-impl InquiryService for RingInquiries {
+impl InquiryService for RingBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
-        let (v1::AskRequest { topic, json }, timeout) = peer::accept(request)?;
+        let (v1::AskRequest { topic, json }, timeout) = peer::accept_peer_request(request)?;
         let answer = async {
             self.answer(topic, &json)
                 .await

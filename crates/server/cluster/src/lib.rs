@@ -1,7 +1,7 @@
 //! The lifecycle of a process in a cluster: the order in which it starts and stops, and its registration in the ring. This crate also
 //! finds the members that the roles call, and recovers the logs of lost ingesters.
 //!
-//! The server and the simulation both use it. All calls to other processes go through [`Remote`], and all time comes from a clock. It does
+//! The server and the simulation both use it. All calls to other processes go through [`MemberConnector`], and all time comes from a clock. It does
 //! not depend on settings, ports or routes.
 
 mod lifecycle;
@@ -19,10 +19,10 @@ mod member_rpc;
 mod inquiries;
 
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
-pub use grpc::GrpcRemote;
-pub use inquiries::RingInquiries;
-pub use lifecycle::{Lifecycle, LifecycleError};
+pub use grpc::GrpcMemberConnector;
+pub use inquiries::RingBroadcaster;
+pub use lifecycle::{LifecycleError, ProcessLifecycle};
 pub use member_rpc::member_service;
 pub use members::RingMembers;
-pub use remote::Remote;
+pub use remote::MemberConnector;
 pub use ring_view::{KnownIngester, RingView};

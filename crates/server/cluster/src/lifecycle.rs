@@ -1,16 +1,16 @@
 //! The order in which a process starts and stops. The server and the simulation both follow it.
 //!
 //! Startup:
-//! 1. The ports open immediately and report the progress of the start ([`Lifecycle::port`]).
-//! 2. The process reads the ring and watches it for changes ([`Lifecycle::ring`]).
-//! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`Lifecycle::ingester`]).
-//! 4. The background tasks start ([`Lifecycle::background`]).
-//! 5. The process joins the ring and starts accepting pushes ([`Lifecycle::run`]).
+//! 1. The ports open immediately and report the progress of the start ([`ProcessLifecycle::serve_port`]).
+//! 2. The process reads the ring and watches it for changes ([`ProcessLifecycle::supervise_ring`]).
+//! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`ProcessLifecycle::supervise_ingester`]).
+//! 4. The background tasks start ([`ProcessLifecycle::spawn_background_task`]).
+//! 5. The process joins the ring and starts accepting pushes ([`ProcessLifecycle::run`]).
 //!
 //! Shutdown, in which each step begins when the previous one has finished or timed out:
 //! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
 //!    ring.
-//! 2. Health watchers are notified that the process is stopping ([`Lifecycle::on_stop_notify`]).
+//! 2. Health watchers are notified that the process is stopping ([`ProcessLifecycle::add_shutdown_notification`]).
 //! 3. The ports stop accepting connections and finish the requests in flight.
 //! 4. The log is closed with a tombstone. A single server first commits all rows and deletes its log.
 //! 5. The background tasks stop.
@@ -58,63 +58,71 @@ pub enum LifecycleError {
 
 /// Runs all tasks of a process under one supervisor, so that the failure of any task is noticed.
 #[derive(Debug)]
-pub struct Lifecycle(Supervisor);
+pub struct ProcessLifecycle(Supervisor);
 
-impl Lifecycle {
+impl ProcessLifecycle {
     /// Creates a supervisor without tasks.
     pub fn new(clock: SharedClock) -> Self {
         Self(Supervisor::new(clock))
     }
 
     /// Runs a step of the startup, and cancels it if a task that is already running fails.
-    pub async fn unless_failed<T>(&mut self, step: impl Future<Output = T>) -> Result<T, SupervisorError> {
-        self.0.unless_failed(step).await
+    pub async fn run_startup_step<T>(&mut self, step: impl Future<Output = T>) -> Result<T, SupervisorError> {
+        self.0.run_unless_task_fails(step).await
     }
 
     /// Serves a port until the token is cancelled. Requests in flight then have `drain_timeout` to finish.
-    pub fn port<F: Future<Output = ()> + Send + 'static>(
+    pub fn serve_port<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
         drain_timeout: Duration,
         serve: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) {
-        self.0.stage(PORTS).task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
+        self.0.set_shutdown_stage(PORTS).spawn_task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
     }
 
     /// Stops the process if watching the cluster's member list fails, and revokes the process's etcd lease at shutdown. Call it as soon as
     /// the member list has been read.
-    pub fn ring(&mut self, cluster: &Arc<Cluster>) {
+    pub fn supervise_ring(&mut self, cluster: &Arc<Cluster>) {
         let member = Arc::clone(cluster);
-        let ring = cluster.handle();
-        self.0.stage(RING).on_stop("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
-        self.0.stage(RING).task("ring", MARGIN, |stop| until_failed(stop, async move { ring.failed().await }));
+        let ring = cluster.ring_handle();
+        self.0
+            .set_shutdown_stage(RING)
+            .on_stop("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
+        self.0
+            .set_shutdown_stage(RING)
+            .spawn_task("ring", MARGIN, |stop| until_failed(stop, async move { ring.wait_for_task_failure().await }));
     }
 
     /// Supervises this process's ingester, and starts the task that recovers the logs of lost ingesters.
-    pub fn ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Arc<Cluster>) {
+    pub fn supervise_ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Arc<Cluster>) {
         let stopping = Arc::clone(ingester);
         let failing = Arc::clone(ingester);
         let within = LOG_TIMEOUT + cluster.commit_within();
         let member = Arc::clone(cluster);
-        self.0.stage(INGESTER).on_stop("log", within, async move { member.stop_ingester(&stopping).await });
-        let failed = async move { failing.failed().await };
-        self.0.stage(INGESTER).task("ingester", MARGIN, |stop| until_failed(stop, failed));
+        self.0.set_shutdown_stage(INGESTER).on_stop(
+            "log",
+            within,
+            async move { member.stop_ingester(&stopping).await },
+        );
+        let failed = async move { failing.wait_for_task_failure().await };
+        self.0.set_shutdown_stage(INGESTER).spawn_task("ingester", MARGIN, |stop| until_failed(stop, failed));
         let recoverer = cluster.recoverer(ingester);
-        self.background("recovery of lost ingesters", |stop| recoverer.run(stop));
+        self.spawn_background_task("recovery of lost ingesters", |stop| recoverer.run(stop));
     }
 
     /// Starts a background task that runs until the token is cancelled.
-    pub fn background<F: Future<Output = ()> + Send + 'static>(
+    pub fn spawn_background_task<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F,
     ) {
-        self.0.stage(BACKGROUND).task(name, BACKGROUND_TIMEOUT, |stop| infallible(work(stop)));
+        self.0.set_shutdown_stage(BACKGROUND).spawn_task(name, BACKGROUND_TIMEOUT, |stop| infallible(work(stop)));
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
-    pub fn on_stop_notify(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
-        self.0.stage(NOTIFY).on_stop(name, MARGIN, notify);
+    pub fn add_shutdown_notification(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
+        self.0.set_shutdown_stage(NOTIFY).on_stop(name, MARGIN, notify);
     }
 
     /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.
@@ -126,12 +134,14 @@ impl Lifecycle {
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), LifecycleError> {
         let announcer = cluster.announcer();
-        self.unless_failed(cluster.join()).await??;
-        self.background("announcements", |stop| async move { stop.run_until_cancelled(announcer).await.unwrap_or(()) });
+        self.run_startup_step(cluster.join()).await??;
+        self.spawn_background_task("announcements", |stop| async move {
+            stop.run_until_cancelled(announcer).await.unwrap_or(())
+        });
         on_ready();
         let leave = async {
             shutdown.await;
-            cluster.retire().await;
+            cluster.stop_accepting_work().await;
             cluster.leave_at_stop(ingester).await;
         };
         Ok(self.0.run_until(leave).await?)
@@ -156,15 +166,15 @@ async fn until_failed(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{Instance, MemberId, MemoryStore, Ring, RingConfig, RingDeps, Role};
-    use flamelake_rpc::peer::{PeerConfig, Peers};
+    use flamelake_ring::{MemberId, MemberIdentity, MemoryStore, Ring, RingConfig, RingDeps, Role};
+    use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use parking_lot::Mutex;
     use prometheus::Registry;
     use ulid::Ulid;
 
     use super::*;
-    use crate::{ClusterConfig, ClusterDeps, GrpcRemote};
+    use crate::{ClusterConfig, ClusterDeps, GrpcMemberConnector};
 
     async fn cluster(leaves_at_stop: bool) -> Arc<Cluster> {
         let clock = SystemClock::shared();
@@ -174,7 +184,7 @@ mod tests {
         let ring = Ring::with_store(Arc::new(MemoryStore::new()), config, deps).await.unwrap();
         let second = Duration::from_secs(1);
         let config = ClusterConfig { is_alone: false, leaves_at_stop, commit_within: second, lease_ttl: second };
-        let instance = Instance {
+        let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
             incarnation: Ulid::new(),
             roles: vec![Role::Querier],
@@ -185,7 +195,7 @@ mod tests {
             storage_format: None,
             reads_format: None,
         };
-        let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
+        let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         Arc::new(Cluster::new(config, instance, ClusterDeps { ring, remote, clock }))
     }
 
@@ -194,7 +204,7 @@ mod tests {
     async fn run_events(leaves_at_stop: bool) -> (Vec<(&'static str, bool)>, bool) {
         let cluster = cluster(leaves_at_stop).await;
         let is_member = {
-            let ring = cluster.handle();
+            let ring = cluster.ring_handle();
             let id = cluster.own_id().clone();
             move || ring.snapshot().get(&id).is_some()
         };
@@ -211,12 +221,12 @@ mod tests {
                 note(what);
             }
         };
-        let mut lifecycle = Lifecycle::new(SystemClock::shared());
-        lifecycle.port("port", Duration::ZERO, until_stopped("port"));
-        lifecycle.ring(&cluster);
-        lifecycle.background("work", until_stopped("work"));
+        let mut lifecycle = ProcessLifecycle::new(SystemClock::shared());
+        lifecycle.serve_port("port", Duration::ZERO, until_stopped("port"));
+        lifecycle.supervise_ring(&cluster);
+        lifecycle.spawn_background_task("work", until_stopped("work"));
         let told = note.clone();
-        lifecycle.on_stop_notify("news", async move { told("news") });
+        lifecycle.add_shutdown_notification("news", async move { told("news") });
         let ready = note.clone();
         let shutdown = note.clone();
         lifecycle.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();

@@ -10,7 +10,7 @@ use flamelake_api::flamelake::member::v1::member_service_client::MemberServiceCl
 use flamelake_api::flamelake::member::v1::member_service_server::{MemberService, MemberServiceServer};
 use flamelake_model::StatusError;
 use flamelake_ring::{Member, RingHandle};
-use flamelake_rpc::peer::{self, Peers};
+use flamelake_rpc::peer::{self, PeerChannels};
 use flamelake_runtime::clock::SharedClock;
 use tonic::{Request, Response, Status};
 
@@ -35,17 +35,17 @@ pub fn member_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServ
 #[tonic::async_trait]
 impl MemberService for MemberRpc {
     async fn note(&self, request: Request<v1::NoteRequest>) -> Result<Response<v1::NoteResponse>, Status> {
-        let (request, _) = peer::accept(request)?;
+        let (request, _) = peer::accept_peer_request(request)?;
         tokio::select! {
             biased;
-            _ = self.ring.until(|snapshot| snapshot.epoch() >= request.epoch) => {}
+            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= request.epoch) => {}
             () = self.clock.sleep(EPOCH_WAIT) => {}
         }
         Ok(Response::new(v1::NoteResponse { epoch: self.ring.epoch() }))
     }
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Result<Response<v1::ViewResponse>, Status> {
-        peer::accept(request)?;
+        peer::accept_peer_request(request)?;
         let RingView { epoch, ingesters } = RingView::from_snapshot(&self.ring.snapshot());
         let ingester = |KnownIngester { name, address }| v1::Ingester { id: name, address };
         Ok(Response::new(v1::ViewResponse { epoch, ingesters: ingesters.into_iter().map(ingester).collect() }))
@@ -53,18 +53,20 @@ impl MemberService for MemberRpc {
 }
 
 /// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
-pub(crate) async fn wait_for_epoch(peers: &Peers, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+pub(crate) async fn wait_for_epoch(peers: &PeerChannels, member: &Member, epoch: u64) -> Result<u64, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
-    let request = peer::request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
-    let answer = client.note(request).await.map_err(|status| peer::call_error(member.id.as_str(), &status))?;
+    let request = peer::build_peer_request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
+    let answer =
+        client.note(request).await.map_err(|status| peer::error_from_peer_status(member.id.as_str(), &status))?;
     Ok(answer.into_inner().epoch)
 }
 
 /// Fetches an ingester's view of the ring.
-pub(crate) async fn view(peers: &Peers, of: &KnownIngester) -> Result<RingView, StatusError> {
+pub(crate) async fn view(peers: &PeerChannels, of: &KnownIngester) -> Result<RingView, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&of.address)?);
-    let request = peer::request(v1::ViewRequest {}, CALL_TIMEOUT);
-    let answer = client.view(request).await.map_err(|status| peer::call_error(&of.name, &status))?.into_inner();
+    let request = peer::build_peer_request(v1::ViewRequest {}, CALL_TIMEOUT);
+    let answer =
+        client.view(request).await.map_err(|status| peer::error_from_peer_status(&of.name, &status))?.into_inner();
     let ingester = |v1::Ingester { id, address }| KnownIngester { name: id, address };
     Ok(RingView { epoch: answer.epoch, ingesters: answer.ingesters.into_iter().map(ingester).collect() })
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    AdminTargets, AppendTargets, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQueryApi, IngesterSet,
-    Member, QueryTargets, StoreGatewayApi, StoreGateways,
+    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQueryApi, IngesterSet,
+    IngestersForDeletes, IngestersForPushes, IngestersForQueries, StoreGatewayApi, StoreGateways,
 };
 use flamelake_model::{StatusError, TenantId};
-use flamelake_ring::{self as ring, MemberId, MemberStatus, RingHandle, RingKey, Role};
+use flamelake_ring::{self as ring, MemberId, MemberStatus, RingHandle, RingHash, Role};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
@@ -20,7 +20,7 @@ use tracing::info;
 use ulid::Ulid;
 
 use crate::announcements::Announcements;
-use crate::remote::Remote;
+use crate::remote::MemberConnector;
 use crate::ring_view::RingView;
 
 /// Maximum number of store-gateways that are tried for one block, and of ingesters that are asked to answer for an unreachable ingester.
@@ -37,8 +37,8 @@ const ETCD_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns the ingesters that can take over the log of a missing ingester, in order of preference. Ingesters whose own log is on a local
 /// disk are excluded, because they cannot read a log in the bucket.
-pub(crate) fn takeover_candidates(snapshot: &ring::Snapshot, missing: &str) -> Vec<Arc<ring::Member>> {
-    let mut members = snapshot.ingesters_for(RingKey::for_member(missing), snapshot.members().len());
+pub(crate) fn takeover_candidates(snapshot: &ring::RingSnapshot, missing: &str) -> Vec<Arc<ring::Member>> {
+    let mut members = snapshot.ingesters_for(RingHash::for_member(missing), snapshot.members().len());
     members.retain(|member| member.log_is_shared() && member.id.as_str() != missing);
     members
 }
@@ -47,7 +47,7 @@ pub(crate) fn takeover_candidates(snapshot: &ring::Snapshot, missing: &str) -> V
 pub struct RingMembers {
     ring: RingHandle,
     own: MemberId,
-    remote: Arc<dyn Remote>,
+    remote: Arc<dyn MemberConnector>,
     clock: SharedClock,
     /// The list of ingesters that was fetched from an ingester because updates from etcd were late. It is used as long as it is newer than
     /// the list from etcd.
@@ -64,7 +64,7 @@ impl fmt::Debug for RingMembers {
 }
 
 impl RingMembers {
-    pub(crate) fn new(ring: RingHandle, own: MemberId, remote: Arc<dyn Remote>, clock: SharedClock) -> Self {
+    pub(crate) fn new(ring: RingHandle, own: MemberId, remote: Arc<dyn MemberConnector>, clock: SharedClock) -> Self {
         Self {
             ring,
             own,
@@ -94,7 +94,7 @@ impl RingMembers {
     }
 
     /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
-    pub fn is_usable(&self) -> bool {
+    pub fn can_be_assigned_work(&self) -> bool {
         self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.is_usable())
     }
 
@@ -106,17 +106,17 @@ impl RingMembers {
     /// Returns the index of this process among the compactors that can be assigned work, and the number of these compactors. `None` if this
     /// process is not one of them.
     pub fn compactor_position(&self) -> Option<(usize, usize)> {
-        self.ring.snapshot().compactor_position(&self.own)
+        self.ring.snapshot().compactor_index_and_count(&self.own)
     }
 
     /// The highest format version of catalogs and blocks that all members of the cluster can read. It is `None` while this process's member
     /// list may be incomplete.
-    pub fn storage_format(&self) -> Option<u32> {
-        self.ring.complete_snapshot().map(|snapshot| snapshot.storage_format())
+    pub fn common_storage_format_version(&self) -> Option<u32> {
+        self.ring.snapshot_if_complete().map(|snapshot| snapshot.common_storage_format_version())
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
-    pub fn announce_format(&self, format: u32) {
+    pub fn announce_stored_format_version(&self, format: u32) {
         self.announcements.raise_format(format);
     }
 
@@ -160,51 +160,56 @@ impl RingMembers {
     /// Waits briefly for an available member of the role. A member is ready slightly before this process learns of it, and one whose lease
     /// has expired usually comes back immediately.
     async fn until_any(&self, role: Role, is_available: fn(&MemberStatus) -> bool) {
-        let has_one = |snapshot: &ring::Snapshot| snapshot.with_role(role).any(is_available);
+        let has_one = |snapshot: &ring::RingSnapshot| snapshot.with_role(role).any(is_available);
         if has_one(&self.ring.snapshot()) {
             return;
         }
         tokio::select! {
             biased;
-            _ = self.ring.until(has_one) => {}
+            _ = self.ring.wait_for_snapshot(has_one) => {}
             () = self.clock.sleep(AVAILABLE_TIMEOUT) => {}
         }
     }
 
     /// `narrow` casts the ingester to the part of its API that the caller needs.
-    fn ingester<T: ?Sized>(&self, name: &str, address: &str, narrow: fn(Arc<dyn IngesterApi>) -> Arc<T>) -> Member<T> {
+    fn ingester<T: ?Sized>(
+        &self,
+        name: &str,
+        address: &str,
+        narrow: fn(Arc<dyn IngesterApi>) -> Arc<T>,
+    ) -> ClusterMemberHandle<T> {
         let api = match self.ingester.get() {
             Some(own) if name == self.own.as_str() => Arc::clone(own),
             _ => self.remote.ingester(name, address),
         };
-        Member { name: name.to_owned(), api: narrow(api) }
+        ClusterMemberHandle { name: name.to_owned(), api: narrow(api) }
     }
 
-    fn gateway(&self, member: &ring::Member) -> Member<dyn StoreGatewayApi> {
+    fn gateway(&self, member: &ring::Member) -> ClusterMemberHandle<dyn StoreGatewayApi> {
         let api: Arc<dyn StoreGatewayApi> = match self.gateway.get() {
             Some(own) if member.id == self.own => Arc::clone(own),
             _ => self.remote.gateway(member),
         };
-        Member { name: member.id.to_string(), api }
+        ClusterMemberHandle { name: member.id.to_string(), api }
     }
 }
 
 #[async_trait]
-impl AppendTargets for RingMembers {
+impl IngestersForPushes for RingMembers {
     fn for_service(
         &self,
         tenant: &TenantId,
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<Member<dyn IngesterAppendApi>> {
+    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>> {
         let members = self.ring.snapshot().ingesters_for_service(tenant, service_name, tenant_shards, count);
         members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
 
     fn agree_on_shards(&self, tenant: &TenantId, service: Option<&str>, needed: usize, time_ns: i64) -> usize {
         let key = service
-            .map_or_else(|| RingKey::for_first_ingester(tenant), |service| RingKey::for_service(tenant, service));
+            .map_or_else(|| RingHash::for_first_ingester(tenant), |service| RingHash::for_service(tenant, service));
         self.announcements.shards(key, u32::try_from(needed).unwrap_or(u32::MAX), time_ns, self.clock.unix_nanos())
             as usize
     }
@@ -215,7 +220,7 @@ impl AppendTargets for RingMembers {
 }
 
 #[async_trait]
-impl AdminTargets for RingMembers {
+impl IngestersForDeletes for RingMembers {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         // Ask the ingesters for their member lists. A new ingester makes sure that the other ingesters know it, but does not wait for
         // compactors.
@@ -231,13 +236,13 @@ impl AdminTargets for RingMembers {
         }
     }
 
-    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
         self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
     }
 }
 
 #[async_trait]
-impl QueryTargets for RingMembers {
+impl IngestersForQueries for RingMembers {
     fn all(&self) -> IngesterSet {
         let RingView { epoch, ingesters } = self.view();
         let members =
@@ -245,7 +250,7 @@ impl QueryTargets for RingMembers {
         // `marking` lists the ingesters that record in a tenant's catalog that they hold its rows. A query skips them unless the catalog
         // names them. That is safe only if this process knows all ingesters. Otherwise `marking` stays empty and all are queried, so that
         // their answers can reveal a newer member list.
-        let complete = self.ring.complete_snapshot().filter(|snapshot| snapshot.epoch() == epoch);
+        let complete = self.ring.snapshot_if_complete().filter(|snapshot| snapshot.epoch() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
         IngesterSet { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
     }
@@ -259,7 +264,7 @@ impl QueryTargets for RingMembers {
         };
         tokio::select! {
             biased;
-            _ = self.ring.until(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
+            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
             () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
                 "the member list of this process is outdated (epoch {}, but an ingester has {epoch}) and could not be refreshed: check the connection to etcd",
@@ -269,10 +274,10 @@ impl QueryTargets for RingMembers {
     }
 
     async fn changed(&self, epoch: u64) {
-        self.ring.until(|snapshot| snapshot.epoch() > epoch).await;
+        self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() > epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
         let members = takeover_candidates(&self.ring.snapshot(), missing);
         members
             .iter()
@@ -299,12 +304,12 @@ impl QueryTargets for RingMembers {
 
 #[async_trait]
 impl StoreGateways for RingMembers {
-    fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
         let mut members = self.ring.snapshot().gateways_for(block, CANDIDATES);
         // This process may have just read a catalog in a newer format, which the ring does not reflect yet. Skip gateways that cannot read
         // it.
-        members.retain(|member| member.readable_format() >= self.announcements.stored_format());
+        members.retain(|member| member.newest_readable_format_version() >= self.announcements.stored_format());
         members.iter().map(|member| self.gateway(member)).collect()
     }
 
@@ -327,14 +332,14 @@ impl StoreGateways for RingMembers {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{Instance, MemoryStore, Ring, RingConfig, RingDeps, State};
-    use flamelake_rpc::peer::{PeerConfig, Peers};
+    use flamelake_ring::{MemberIdentity, MemoryStore, Ring, RingConfig, RingDeps, State};
+    use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use prometheus::Registry;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::GrpcRemote;
+    use crate::GrpcMemberConnector;
 
     #[tokio::test(start_paused = true)]
     #[expect(clippy::disallowed_methods, reason = "the clock of the runtime is paused")]
@@ -342,7 +347,7 @@ mod tests {
         let clock = SystemClock::shared();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps).await.unwrap();
-        let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
+        let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         let members = RingMembers::new(ring.handle(), MemberId::parse("front").unwrap(), remote, Arc::clone(&clock));
         let seconds_waited = async || {
             let begun = Instant::now();
@@ -354,7 +359,7 @@ mod tests {
         };
         assert_eq!(seconds_waited().await, (3, 3), "no member");
 
-        let instance = Instance {
+        let instance = MemberIdentity {
             id: MemberId::parse("back").unwrap(),
             incarnation: Ulid::new(),
             roles: vec![Role::Ingester, Role::StoreGateway],
@@ -374,7 +379,7 @@ mod tests {
         assert_eq!(seconds_waited().await, (0, 0), "active");
 
         membership.set_read_only(true).await.unwrap();
-        ring.handle().until(|snapshot| !snapshot.members()[0].takes_writes()).await;
+        ring.handle().wait_for_snapshot(|snapshot| !snapshot.members()[0].takes_writes()).await;
         assert_eq!(seconds_waited().await, (3, 0), "read-only");
     }
 }

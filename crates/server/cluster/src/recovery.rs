@@ -39,7 +39,7 @@ impl Recoverer {
         loop {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
-            for member in self.ring.lost() {
+            for member in self.ring.lost_members() {
                 if member.log_is_shared() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;
                 }
@@ -58,7 +58,7 @@ impl Recoverer {
 
     async fn recover(&self, member: &Member) {
         warn!(member = %member.id, "an ingester is lost: recovering its write-ahead log");
-        if let Err(error) = self.ingester.recover_peer(member.id.as_str()).await {
+        if let Err(error) = self.ingester.recover_dead_ingester(member.id.as_str()).await {
             warn!(member = %member.id, error = &error as &dyn std::error::Error, "cannot recover the write-ahead log of a lost ingester; will retry");
             return;
         }
@@ -94,7 +94,7 @@ impl Recoverer {
             if !self.ingester.has_local_log() && !self.is_chosen_to_recover(&name) {
                 continue;
             }
-            match self.ingester.recover_peer(&name).await {
+            match self.ingester.recover_dead_ingester(&name).await {
                 Ok(()) => {
                     info!(ingester = name, "recovered the write-ahead logs of an ingester that is not in the ring")
                 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_ingester::Registrar;
-use flamelake_ring::{Announcement, Instance, Member, Membership, RingError, RingHandle, Role, State};
+use flamelake_ingester::RingRegistrar;
+use flamelake_ring::{Member, MemberAnnouncement, MemberIdentity, Membership, RingError, RingHandle, Role, State};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::join_all;
 use tokio::sync::{Mutex, OnceCell};
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::admission::Admission;
-use crate::remote::Remote;
+use crate::remote::MemberConnector;
 
 /// Delay between attempts to reach etcd or a member.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -25,9 +25,9 @@ const LEASES: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Registration {
     ring: RingHandle,
-    instance: Instance,
+    instance: MemberIdentity,
     admission: Admission,
-    remote: Arc<dyn Remote>,
+    remote: Arc<dyn MemberConnector>,
     clock: SharedClock,
     lease_ttl: Duration,
     /// `None` before the process joins and after it has left.
@@ -38,9 +38,9 @@ pub(crate) struct Registration {
 impl Registration {
     pub(crate) fn new(
         ring: RingHandle,
-        instance: Instance,
+        instance: MemberIdentity,
         admission: Admission,
-        remote: Arc<dyn Remote>,
+        remote: Arc<dyn MemberConnector>,
         clock: SharedClock,
         lease_ttl: Duration,
     ) -> Self {
@@ -74,7 +74,7 @@ impl Registration {
         }
     }
 
-    pub(crate) async fn publish(&self, announcement: &Announcement) -> Result<(), RingError> {
+    pub(crate) async fn publish(&self, announcement: &MemberAnnouncement) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
             Some(membership) => membership.announce(announcement).await,
             None => Ok(()),
@@ -101,7 +101,7 @@ impl Registration {
     /// Marks this process as not running in etcd, but keeps it in the member list. Does nothing if the process has already left.
     pub(crate) async fn pause(&self) -> Result<(), RingError> {
         match self.membership.lock().await.take() {
-            Some(membership) => membership.pause().await,
+            Some(membership) => membership.pause_for_restart().await,
             None => Ok(()),
         }
     }
@@ -134,10 +134,10 @@ impl Registration {
 
     /// Returns once every healthy member has seen a ring that includes this process, or after a timeout.
     async fn announce_to_all(&self) {
-        let is_in = |snapshot: &flamelake_ring::Snapshot| {
+        let is_in = |snapshot: &flamelake_ring::RingSnapshot| {
             snapshot.get(&self.instance.id).is_some_and(|seen| seen.member.incarnation == self.instance.incarnation)
         };
-        let snapshot = self.ring.until(is_in).await;
+        let snapshot = self.ring.wait_for_snapshot(is_in).await;
         // Read-only mode carries over from the previous registration.
         self.admission.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.instance.id && seen.healthy);
@@ -169,7 +169,7 @@ impl Registration {
 }
 
 #[async_trait]
-impl Registrar for Registration {
+impl RingRegistrar for Registration {
     fn needs_marks(&self) -> bool {
         self.instance.opens_marks
     }
@@ -187,13 +187,13 @@ impl Registrar for Registration {
 #[cfg(test)]
 mod tests {
     use flamelake_ring::{MemberId, MemoryStore, Ring, RingConfig, RingDeps};
-    use flamelake_rpc::peer::{PeerConfig, Peers};
+    use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use prometheus::Registry;
     use ulid::Ulid;
 
     use super::*;
-    use crate::GrpcRemote;
+    use crate::GrpcMemberConnector;
 
     /// A write to etcd that has failed or is still unconfirmed may nevertheless have reached the distributors.
     #[tokio::test(start_paused = true)]
@@ -203,7 +203,7 @@ mod tests {
         let admission = Admission::default();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
-        let instance = Instance {
+        let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
             incarnation: Ulid::new(),
             roles: vec![Role::Ingester],
@@ -215,7 +215,7 @@ mod tests {
             reads_format: None,
         };
         let membership = ring.join(instance.clone(), State::Joining).await.unwrap();
-        let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
+        let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         let registration = Registration::new(ring.handle(), instance, admission.clone(), remote, clock, PAUSE);
         assert!(admission.check().is_err());
 

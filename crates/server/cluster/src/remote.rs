@@ -12,7 +12,7 @@ use crate::ring_view::{KnownIngester, RingView};
 
 /// Reaches the roles and members that run in other processes.
 #[async_trait]
-pub trait Remote: Debug + Send + Sync {
+pub trait MemberConnector: Debug + Send + Sync {
     /// A client for the ingester with this name at `address` (`host:port`).
     fn ingester(&self, name: &str, address: &str) -> Arc<dyn IngesterApi>;
 

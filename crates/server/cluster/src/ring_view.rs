@@ -22,7 +22,7 @@ pub struct RingView {
 
 impl RingView {
     /// Extracts the view from a snapshot of the ring.
-    pub fn from_snapshot(snapshot: &ring::Snapshot) -> Self {
+    pub fn from_snapshot(snapshot: &ring::RingSnapshot) -> Self {
         let ingester = |seen: &ring::MemberStatus| KnownIngester {
             name: seen.member.id.to_string(),
             address: seen.member.address.clone(),

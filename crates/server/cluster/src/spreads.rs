@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_ring::Spread;
+use flamelake_ring::IngesterSpread;
 
 /// A newly published number of ingesters for a service takes effect after this many seconds, so that all distributors have received it by
 /// then.
@@ -17,16 +17,16 @@ const PERIOD_S: i64 = 3600;
 /// A profile is routed by its own timestamp only if that is within this many seconds of now. Other profiles are routed like current ones,
 /// so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
-/// Maximum number of `Spread` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
+/// Maximum number of `IngesterSpread` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
 
-/// The `Spread` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
+/// The `IngesterSpread` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
 /// All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
     /// The statements that were read from the ring. Routing uses only these, so that all distributors agree.
-    known: BTreeSet<Spread>,
-    own: BTreeSet<Spread>,
+    known: BTreeSet<IngesterSpread>,
+    own: BTreeSet<IngesterSpread>,
     /// The numbers of ingesters that this distributor needs but has not published yet, by the routing hash of the tenant and service.
     wanted: BTreeMap<u32, u32>,
 }
@@ -42,7 +42,7 @@ impl Spreads {
     /// Records that this distributor needs `shards` ingesters for the routing hash `key`. Returns true if the distributor must publish that
     /// number, because no known entry provides enough ingesters for long enough.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
-        let suffices = |spread: &Spread| {
+        let suffices = |spread: &IngesterSpread| {
             spread.shards >= shards
                 && spread.from_s < now_s + OWN_TIME_WITHIN_S
                 && spread.until_s > now_s + PERIOD_S / 2
@@ -56,15 +56,19 @@ impl Spreads {
 
     /// Updates the known numbers of ingesters per service: adds the entries that distributors have published (`in_ring`), and drops expired
     /// ones. Returns the entries that this distributor must publish.
-    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<Spread>, now_s: i64) -> Vec<Spread> {
+    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<IngesterSpread>, now_s: i64) -> Vec<IngesterSpread> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
             spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
         }
         let from_s = now_s + LEAD_S;
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
-        let new =
-            std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| Spread { key, shards, from_s, until_s });
+        let new = std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| IngesterSpread {
+            key,
+            shards,
+            from_s,
+            until_s,
+        });
         // Also republish the known entries that have disappeared from etcd because their distributor has left, so that new distributors see
         // them.
         let room = STATED_MAX.saturating_sub(self.own.len());
@@ -73,8 +77,8 @@ impl Spreads {
     }
 }
 
-fn of_key(spreads: &BTreeSet<Spread>, key: u32) -> impl Iterator<Item = &Spread> {
-    spreads.range(Spread { key, ..Spread::default() }..).take_while(move |spread| spread.key == key)
+fn of_key(spreads: &BTreeSet<IngesterSpread>, key: u32) -> impl Iterator<Item = &IngesterSpread> {
+    spreads.range(IngesterSpread { key, ..IngesterSpread::default() }..).take_while(move |spread| spread.key == key)
 }
 
 #[cfg(test)]

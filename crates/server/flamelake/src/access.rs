@@ -1,44 +1,44 @@
 //! The right that each path requires. An unlisted path requires `admin`, and a test fails for every route of the program that is not listed
 //! here.
 
-use flamelake_auth::{Access, Right};
+use flamelake_auth::{RequiredAccess, Right};
 
 /// Exact paths, and prefixes that end in `/`. The longest match wins.
-const PATHS: &[(&str, Access)] = &[
+const PATHS: &[(&str, RequiredAccess)] = &[
     // Kubelets and Prometheus send no tokens. For a request without a token, these paths reveal nothing about any tenant.
-    ("/ready", Access::Open),
-    ("/healthz", Access::Open),
-    ("/metrics", Access::Open),
-    ("/grpc.health.v1.Health/", Access::Open),
+    ("/ready", RequiredAccess::Open),
+    ("/healthz", RequiredAccess::Open),
+    ("/metrics", RequiredAccess::Open),
+    ("/grpc.health.v1.Health/", RequiredAccess::Open),
     // The files of the web UI are the same for every user. The API calls that it makes require rights.
-    ("/", Access::Open),
-    ("/explore", Access::Open),
-    ("/comparison", Access::Open),
-    ("/comparison-diff", Access::Open),
-    ("/ui", Access::Open),
-    ("/ui/", Access::Open),
-    ("/admin", Access::Open),
-    ("/icon.svg", Access::Open),
-    ("/assets/", Access::Open),
+    ("/", RequiredAccess::Open),
+    ("/explore", RequiredAccess::Open),
+    ("/comparison", RequiredAccess::Open),
+    ("/comparison-diff", RequiredAccess::Open),
+    ("/ui", RequiredAccess::Open),
+    ("/ui/", RequiredAccess::Open),
+    ("/admin", RequiredAccess::Open),
+    ("/icon.svg", RequiredAccess::Open),
+    ("/assets/", RequiredAccess::Open),
     // Datadog's libraries send no token to these routes. The request bodies are discarded.
-    ("/info", Access::Open),
-    ("/v0.4/traces", Access::Open),
-    ("/v0.5/traces", Access::Open),
-    ("/v0.6/stats", Access::Open),
-    ("/v0.7/config", Access::Open),
-    ("/debugger/v1/diagnostics", Access::Open),
-    ("/v1.0/traces", Access::Open),
-    ("/telemetry/proxy/api/v2/apmtelemetry", Access::Open),
+    ("/info", RequiredAccess::Open),
+    ("/v0.4/traces", RequiredAccess::Open),
+    ("/v0.5/traces", RequiredAccess::Open),
+    ("/v0.6/stats", RequiredAccess::Open),
+    ("/v0.7/config", RequiredAccess::Open),
+    ("/debugger/v1/diagnostics", RequiredAccess::Open),
+    ("/v1.0/traces", RequiredAccess::Open),
+    ("/telemetry/proxy/api/v2/apmtelemetry", RequiredAccess::Open),
     // Users call these routes to sign in, so they cannot require a token.
-    ("/auth/", Access::Open),
+    ("/auth/", RequiredAccess::Open),
     // These routes describe the program and return no tenant data.
-    ("/api/v1/openapi.json", Access::AnyToken),
-    ("/api/v1/status/buildinfo", Access::AnyToken),
-    ("/capabilities.v1.FeatureFlagsService/", Access::AnyToken),
-    ("/grpc.reflection.v1.ServerReflection/", Access::AnyToken),
-    ("/grpc.reflection.v1alpha.ServerReflection/", Access::AnyToken),
-    ("/status.v1.StatusService/GetBuildInfo", Access::AnyToken),
-    ("/version.v1.Version/", Access::AnyToken),
+    ("/api/v1/openapi.json", RequiredAccess::AnyToken),
+    ("/api/v1/status/buildinfo", RequiredAccess::AnyToken),
+    ("/capabilities.v1.FeatureFlagsService/", RequiredAccess::AnyToken),
+    ("/grpc.reflection.v1.ServerReflection/", RequiredAccess::AnyToken),
+    ("/grpc.reflection.v1alpha.ServerReflection/", RequiredAccess::AnyToken),
+    ("/status.v1.StatusService/GetBuildInfo", RequiredAccess::AnyToken),
+    ("/version.v1.Version/", RequiredAccess::AnyToken),
     ("/api/v1/compare", QUERY),
     ("/api/v1/files/", QUERY),
     ("/api/v1/findings", QUERY),
@@ -53,11 +53,11 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/readings", QUERY),
     ("/api/v1/readings/", QUERY),
     ("/api/v1/releases", QUERY),
-    ("/api/v1/tenant_limits", Access::Account),
-    ("/api/v1/usage", Access::Account),
-    ("/api/v1/admin/", Access::Operator),
-    ("/api/v1/admin/tokens", Access::TenantAdmin),
-    ("/api/v1/admin/tokens/", Access::TenantAdmin),
+    ("/api/v1/tenant_limits", RequiredAccess::Account),
+    ("/api/v1/usage", RequiredAccess::Account),
+    ("/api/v1/admin/", RequiredAccess::Operator),
+    ("/api/v1/admin/tokens", RequiredAccess::TenantAdmin),
+    ("/api/v1/admin/tokens/", RequiredAccess::TenantAdmin),
     ("/mcp", QUERY),
     ("/debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload", PUSH),
     ("/debuginfo.v1alpha1.DebuginfoService/Upload/", PUSH),
@@ -98,18 +98,18 @@ const PATHS: &[(&str, Access)] = &[
     ("/ring/forget", ADMIN),
     ("/status.v1.StatusService/", ADMIN),
 ];
-const PUSH: Access = Access::Needs(Right::Push);
-const QUERY: Access = Access::Needs(Right::Query);
-const WRITE_SETTINGS: Access = Access::Needs(Right::WriteSettings);
-const DELETE: Access = Access::Needs(Right::Delete);
-const ADMIN: Access = Access::Needs(Right::Admin);
+const PUSH: RequiredAccess = RequiredAccess::Needs(Right::Push);
+const QUERY: RequiredAccess = RequiredAccess::Needs(Right::Query);
+const WRITE_SETTINGS: RequiredAccess = RequiredAccess::Needs(Right::WriteSettings);
+const DELETE: RequiredAccess = RequiredAccess::Needs(Right::Delete);
+const ADMIN: RequiredAccess = RequiredAccess::Needs(Right::Admin);
 
 /// Returns the access that `path` requires.
-pub(crate) fn access(path: &str) -> Access {
+pub(crate) fn access(path: &str) -> RequiredAccess {
     find_access(path).unwrap_or(ADMIN)
 }
 
-fn find_access(path: &str) -> Option<Access> {
+fn find_access(path: &str) -> Option<RequiredAccess> {
     // Most paths differ in the letter after the slash, and comparing one byte is faster than comparing strings.
     let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));
     let fits = |known: &str| path == known || (known.len() > 1 && known.ends_with('/') && path.starts_with(known));
@@ -126,12 +126,12 @@ mod tests {
     #[test]
     fn paths_want_what_they_do() {
         for (path, expected) in [
-            ("/ready", Access::Open),
+            ("/ready", RequiredAccess::Open),
             ("/ready/", ADMIN),
-            ("/metrics", Access::Open),
-            ("/grpc.health.v1.Health/Watch", Access::Open),
-            ("/", Access::Open),
-            ("/assets/x.js", Access::Open),
+            ("/metrics", RequiredAccess::Open),
+            ("/grpc.health.v1.Health/Watch", RequiredAccess::Open),
+            ("/", RequiredAccess::Open),
+            ("/assets/x.js", RequiredAccess::Open),
             ("/api/v1/delete", DELETE),
             ("/api/v1/delete/01ARZ3NDEKTSV4RRFFQ69G5FAV", DELETE),
             ("/api/v1/deleted", ADMIN),
@@ -150,7 +150,7 @@ mod tests {
             ("/ring/forget", ADMIN),
             ("/ingester/flush", ADMIN),
             ("/status.v1.StatusService/GetConfig", ADMIN),
-            ("/status.v1.StatusService/GetBuildInfo", Access::AnyToken),
+            ("/status.v1.StatusService/GetBuildInfo", RequiredAccess::AnyToken),
             ("/push.v1.PusherServiceX/Push", ADMIN),
             ("/%69ngest", ADMIN),
             ("", ADMIN),
@@ -161,10 +161,10 @@ mod tests {
 
     #[test]
     fn no_public_method_is_open_and_only_these_want_admin() {
-        let of = |wanted: Access| {
+        let of = |wanted: RequiredAccess| {
             METHODS.iter().filter(|method| access(method.path) == wanted).map(|method| method.name).collect::<Vec<_>>()
         };
-        assert_eq!(of(Access::Open), Vec::<&str>::new());
+        assert_eq!(of(RequiredAccess::Open), Vec::<&str>::new());
         assert_eq!(of(ADMIN), ["GetConfig", "GetDiffConfig", "GetDefaultConfig"]);
         assert_eq!(of(DELETE), ["DeleteDebuginfo"]);
         assert_eq!(of(WRITE_SETTINGS), ["Upload", "Set", "Delete", "UpsertRecordingRule", "DeleteRecordingRule"]);

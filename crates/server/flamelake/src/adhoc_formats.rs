@@ -1,9 +1,9 @@
 //! Converts uploaded ad hoc files of any format to pprof, with the decoders of `/ingest`.
 
 use bytes::Bytes;
-use flamelake_distributor::read_file;
+use flamelake_distributor::decode_profile_file;
 use flamelake_formats::{
-    AppName, DecodeLimits, Format, PushSeries, RequestParams, detect_compressed_capture, is_compressed,
+    AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, detect_compressed_capture, is_compressed,
 };
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
@@ -51,8 +51,8 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     }
     let worst_bytes = decoded_bytes_estimate(&plain);
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
-    let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
-    memory.take(usual_bytes).map_err(|error| error.message)?;
+    let take_the_rest = || memory.reserve_bytes(worst_bytes - usual_bytes).map_err(|error| error.message);
+    memory.reserve_bytes(usual_bytes).map_err(|error| error.message)?;
     let format = Format::detect(&plain).map_err(|error| error.to_string());
     // The converters of other formats can stop when the profile exceeds a size, but pprof is not converted. For pprof and unknown formats,
     // reserve the worst-case memory at once.
@@ -63,7 +63,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     if format == Format::Pprof {
         return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain, is_estimated: false }]);
     }
-    let source = RequestParams {
+    let source = IngestQueryParams {
         app: AppName::parse("adhoc")?,
         from_ns: 1_000_000_000,
         until_ns: 2_000_000_000,
@@ -73,7 +73,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         sample_rate: if format == Format::Jfr { JFR_RATE } else { 0 },
         spy: "unknown".to_owned(),
     };
-    let read = |bytes_max| read_file(&plain, "", Some(format), &source, DecodeLimits { bytes_max, ..LIMITS });
+    let read = |bytes_max| decode_profile_file(&plain, "", Some(format), &source, DecodeLimits { bytes_max, ..LIMITS });
     let decoded = match read(if usual_bytes < worst_bytes { PUSH_PROFILE_BYTES_MAX } else { LIMITS.bytes_max }) {
         Ok(decoded) if decoded.skipped.is_empty() || usual_bytes == worst_bytes => decoded,
         Err(refused) if usual_bytes == worst_bytes => return Err(refused.to_string()),
@@ -82,7 +82,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     };
     let series_pprofs = |series: PushSeries| {
         let name = series.label("__name__").to_owned();
-        let is_estimated = series.label(flamelake_model::label_name::ESTIMATED) == "true";
+        let is_estimated = series.label(flamelake_model::label_name::ESTIMATED_STACKS) == "true";
         series.profiles.into_iter().map(move |one| AdHocPprof {
             name: name.clone(),
             pprof: one.content.into_pprof(),
@@ -124,7 +124,7 @@ mod tests {
     fn files_become_profiles() {
         let of = |file: &[u8]| decode_pprofs(&Bytes::copy_from_slice(file));
         let names = |file: &[u8]| of(file).unwrap().into_iter().map(|one| one.name).collect::<Vec<_>>();
-        assert_eq!(names(&ProfileBuilder::cpu().time_ns(1).folded("main;a 1").gzip()), ["adhoc"]);
+        assert_eq!(names(&ProfileBuilder::cpu().time_ns(1).folded_stacks("main;a 1").gzip()), ["adhoc"]);
         assert_eq!(names(b"main;a 3\nmain;b 4\n"), ["process_cpu"]);
         assert_eq!(names(b"main;a\nmain;b\n"), ["process_cpu"]);
         assert_eq!(

@@ -12,9 +12,9 @@ use flamelake_api::roles::IngesterApi;
 use flamelake_api::status::v1 as status;
 use flamelake_auth::VisibleTenants;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::{App, HttpError, Idempotent, RpcRouter};
+use flamelake_rpc::{HttpError, Idempotent, PortRoutes, RpcRouter};
 use flamelake_runtime::Readiness;
-use flamelake_telemetry::{BuildInfo, Exemplars, OPEN_METRICS};
+use flamelake_telemetry::{BuildInfo, Exemplars, OPEN_METRICS_CONTENT_TYPE};
 use prometheus::Registry;
 use serde::Deserialize;
 use serde_json::json;
@@ -43,8 +43,8 @@ pub(crate) struct ConfigTexts {
 
 /// Returns the routes and RPC methods that only operators may call. [`rpc`] and [`routes`] return those that all clients may call.
 pub(crate) fn contribution(admin: StatusState) -> Contribution {
-    let operators = App::new().rpc(config_rpc(&admin.config));
-    let operators = operators.plain(operator_routes(admin.clone())).plain(config_routes(admin));
+    let operators = PortRoutes::new().with_rpc_methods(config_rpc(&admin.config));
+    let operators = operators.with_http_routes(operator_routes(admin.clone())).with_http_routes(config_routes(admin));
     Contribution { operators, ..Contribution::default() }
 }
 
@@ -145,11 +145,15 @@ async fn metrics(
 }
 
 fn encode_metrics(admin: &StatusState, visible: &VisibleTenants, headers: &HeaderMap) -> Result<Response, HttpError> {
-    let text = flamelake_telemetry::encode_for(&admin.registry, &|tenant| visible.has(tenant))
+    let text = flamelake_telemetry::encode_with_hidden_tenants(&admin.registry, &|tenant| visible.includes(tenant))
         .map_err(|error| StatusError::internal(error.to_string()))?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if accepted.contains("application/openmetrics-text") && !admin.exemplars.is_empty() {
-        return Ok(([(header::CONTENT_TYPE, OPEN_METRICS)], admin.exemplars.open_metrics(&text)).into_response());
+        return Ok((
+            [(header::CONTENT_TYPE, OPEN_METRICS_CONTENT_TYPE)],
+            admin.exemplars.convert_to_open_metrics(&text),
+        )
+            .into_response());
     }
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response())
 }

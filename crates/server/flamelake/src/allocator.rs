@@ -36,7 +36,7 @@ impl Arenas {
                 log_failure(name.name().write(after_ms));
             }
         }
-        let cores = u32::try_from(flamelake_runtime::cores()).unwrap_or(1);
+        let cores = u32::try_from(flamelake_runtime::usable_cpu_cores()).unwrap_or(1);
         let count = if set_by_operator.contains("arena") { 0 } else { cores };
         Self { count, joined: Arc::default() }
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
-use flamelake_object_storage::{Arbiter, ArbiterError, Bucket, BucketDeps, VERSIONING_WARNING};
-use flamelake_ring::EtcdNames;
+use flamelake_object_storage::{ArbiterError, Bucket, BucketDeps, CreateArbiter, VERSIONING_WARNING};
+use flamelake_ring::EtcdNameRegistry;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 use prometheus::Registry;
@@ -31,7 +31,7 @@ pub(crate) fn open_bucket(
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);
     }
-    let names = EtcdNames::new(&settings.ring, Arc::clone(clock))?;
+    let names = EtcdNameRegistry::new(&settings.ring, Arc::clone(clock))?;
     Ok(bucket.with_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
@@ -101,7 +101,7 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
 /// Removes the etcd entries and the objects that interrupted writes have left behind. Does nothing unless `log.arbiter` is `etcd`. After a
 /// failure, the next start tries again.
 async fn sweep(bucket: &Bucket) {
-    match bucket.sweep_arbiter(ABANDONED_AFTER).await {
+    match bucket.clean_up_unfinished_creates(ABANDONED_AFTER).await {
         Ok((0, 0)) => {}
         Ok((names, objects)) => {
             info!(names, objects, "removed the leftovers of interrupted writes from etcd and the bucket")
@@ -136,12 +136,12 @@ pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
 }
 
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNames);
+struct EtcdArbiter(EtcdNameRegistry);
 
 #[async_trait]
-impl Arbiter for EtcdArbiter {
+impl CreateArbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
-        Ok(self.0.bind(name, holder).await?)
+        Ok(self.0.claim_name(name, holder).await?)
     }
 
     async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {

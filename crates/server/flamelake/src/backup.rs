@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use flamelake_backup::{
-    Backup, Event, Place, Progress, Reporter, Restore, RestoreCounts, SnapshotSummary, format_timestamp, list_snapshots,
+    BackupRequest, DataLocation, ProgressCounters, ProgressEvent, ProgressReporter, RestoreCounts, RestoreRequest,
+    SnapshotSummary, format_timestamp, list_snapshots,
 };
-use flamelake_cli::terminal::{print, remark};
+use flamelake_cli::terminal::{print, print_to_stderr};
 use flamelake_journal::{FileLogStore, JournalMetrics, LogStore, ObjectLogStore, log_folder};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, backup_status};
-use flamelake_ring::{Change, open_member_store};
+use flamelake_ring::{KeyChange, open_member_store};
 use flamelake_runtime::clock::SystemClock;
 use indicatif::{HumanBytes, ProgressBar};
 use prometheus::Registry;
@@ -38,16 +39,17 @@ const REDRAW_EVERY: Duration = Duration::from_millis(200);
 /// location of the backup.
 pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &ServerSettings) -> anyhow::Result<()> {
     let Command { tenants, action } = command;
-    let progress = Progress::default();
+    let progress = ProgressCounters::default();
     let bar = ProgressBar::new_spinner();
     // Ignore write errors, so that the copy continues if standard output is closed.
-    let listener = |event: Event| drop(bar.suspend(|| print(&describe(event))));
-    let report = Reporter { progress: &progress, listener: &listener };
+    let listener = |event: ProgressEvent| drop(bar.suspend(|| print(&describe(event))));
+    let report = ProgressReporter { progress: &progress, listener: &listener };
     let work = async {
         match action {
             Action::List { is_json } => {
                 let place = to_place(open_backup(backup)?, Vec::new(), backup);
-                let report = Reporter { listener: &|event| remark(describe(event).trim_end()), ..report };
+                let report =
+                    ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
                 let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
                 print(&if is_json { format!("{:#}\n", serde_json::json!(snapshots)) } else { tabulate(&snapshots) })?;
                 Ok(None)
@@ -64,7 +66,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);
                 // Open the destination's write-ahead logs too, so that profiles which are not in blocks yet count as present.
                 let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
-                let restore = Restore {
+                let restore = RestoreRequest {
                     backup: &source,
                     storage: &storage,
                     tenants,
@@ -96,7 +98,7 @@ async fn back_up(
     flags: BackupFlags,
     server: &ServerSettings,
     backup: &ServerSettings,
-    report: Reporter<'_>,
+    report: ProgressReporter<'_>,
 ) -> anyhow::Result<()> {
     let BackupFlags { keep, force_replace, verify_all, is_watched } = flags;
     let job = Job { place: name_place(backup), tenants: tenants.clone(), is_watched, began_ms: now_ms() };
@@ -104,11 +106,13 @@ async fn back_up(
     let take_snapshot = async {
         let target = to_place(open_target(backup)?, Vec::new(), backup);
         let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
-        Backup { storage: &storage, backup: &target, tenants, keep, force_replace, verify_all, report }.run().await
+        BackupRequest { storage: &storage, backup: &target, tenants, keep, force_replace, verify_all, report }
+            .run()
+            .await
     };
     let outcomes = take_snapshot.await;
-    if let Err(error) = backup_status::record(&bucket, &job.to_run(outcomes.as_ref().ok(), now_ms())).await {
-        (report.listener)(Event::Note(format!(
+    if let Err(error) = backup_status::record_backup_run(&bucket, &job.to_run(outcomes.as_ref().ok(), now_ms())).await {
+        (report.listener)(ProgressEvent::Note(format!(
             "cannot store the status of this run, so backup alerts will not see it: {error}"
         )));
     }
@@ -140,8 +144,8 @@ fn open_target(settings: &ServerSettings) -> anyhow::Result<Bucket> {
     open_bucket(settings, &SystemClock::shared(), &Registry::new())
 }
 
-fn to_place(bucket: Bucket, logs: Vec<Arc<dyn LogStore>>, settings: &ServerSettings) -> Place {
-    Place::new(name_place(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
+fn to_place(bucket: Bucket, logs: Vec<Arc<dyn LogStore>>, settings: &ServerSettings) -> DataLocation {
+    DataLocation::new(name_place(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
 }
 
 fn name_place(settings: &ServerSettings) -> String {
@@ -184,7 +188,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         .map(|(folder, is_here)| ("the server".to_owned(), folder, is_here))
         .collect::<Vec<_>>();
     for change in ring_keys(settings).await? {
-        if let Change::Member(id, Some(member)) = change
+        if let KeyChange::Member(id, Some(member)) = change
             && let Some(folder) = log_folder(member.value.log_url.as_deref().unwrap_or_default())?
         {
             disks.push((format!("ingester {id}"), folder.to_owned(), folder.join(id.as_str()).is_dir()));
@@ -198,7 +202,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
             folders.push(folder);
         } else {
             let folder = folder.display();
-            print(&describe(Event::Note(format!(
+            print(&describe(ProgressEvent::Note(format!(
                 "the write-ahead log of {owner} is in {folder} on another disk: profiles that are not in blocks yet are left out"
             ))))?;
         }
@@ -213,11 +217,11 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
 }
 
 /// Lists the ring's entries in etcd. If etcd is unreachable, prints a note and returns no entries, so that backups and restores still work.
-async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<Change>> {
+async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<KeyChange>> {
     match open_member_store(&settings.ring, &SystemClock::shared())?.list().await {
         Ok(listing) => Ok(listing.keys),
         Err(error) => {
-            print(&describe(Event::Note(format!("cannot read the members of the cluster from etcd: {error}"))))
+            print(&describe(ProgressEvent::Note(format!("cannot read the members of the cluster from etcd: {error}"))))
                 .map(|()| Vec::new())
         }
     }
@@ -232,7 +236,7 @@ async fn exclude_servers(
     bucket: &Bucket,
 ) -> anyhow::Result<Result<Option<FileLogStore>, String>> {
     for change in ring_keys(settings).await? {
-        if let Change::Alive(id, Some(_)) = change {
+        if let KeyChange::Alive(id, Some(_)) = change {
             return Ok(Err(format!("member {id} of the cluster that uses this storage is running")));
         }
     }
@@ -246,21 +250,21 @@ async fn exclude_servers(
     Ok(folder.map(lock).transpose().map_err(|error| error.to_string()))
 }
 
-fn describe(event: Event) -> String {
+fn describe(event: ProgressEvent) -> String {
     match event {
-        Event::Copied { tenant, blocks, profiles } => {
+        ProgressEvent::Copied { tenant, blocks, profiles } => {
             format!("done    {tenant}: blocks: {blocks}, profiles: {profiles}\n")
         }
-        Event::Counted { tenant, snapshot_ms, expected, found } => {
+        ProgressEvent::Counted { tenant, snapshot_ms, expected, found } => {
             let time = format_timestamp(snapshot_ms);
             format!("counted {tenant}: profiles of the snapshot of {time} expected: {expected}, found: {found}\n")
         }
-        Event::Note(text) => format!("note    {text}\n"),
-        Event::Fault(text) => format!("FAILED  {text}\n"),
+        ProgressEvent::Note(text) => format!("note    {text}\n"),
+        ProgressEvent::Fault(text) => format!("FAILED  {text}\n"),
     }
 }
 
-async fn show(progress: &Progress, bar: &ProgressBar) -> std::convert::Infallible {
+async fn show(progress: &ProgressCounters, bar: &ProgressBar) -> std::convert::Infallible {
     let is_terminal = std::io::stderr().is_terminal();
     loop {
         SystemClock::shared().sleep(if is_terminal { REDRAW_EVERY } else { LINE_EVERY }).await;

@@ -65,7 +65,7 @@ pub(crate) fn export(
     async move {
         let mut shown = BackupStatus::default();
         loop {
-            match backup_status::read(&bucket).await {
+            match backup_status::read_backup_status(&bucket).await {
                 Ok(status) => {
                     let age_max = if age_max.is_zero() && status.is_some() { NIGHTLY_AGE_MAX } else { age_max };
                     let status = status.unwrap_or_default();

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flamelake_rpc::tls::{CertificateUse, ListenTls, PeerTls, Validity};
+use flamelake_rpc::tls::{CertificateKind, CertificateValidity, ListenTls, PeerTls};
 use flamelake_runtime::metrics::{Metric as _, export};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -13,7 +13,7 @@ use prometheus::{IntGaugeVec, Registry};
 use crate::config::ServerSettings;
 use crate::tls::Tls;
 
-type Validities = Vec<(CertificateUse, Validity)>;
+type Validities = Vec<(CertificateKind, CertificateValidity)>;
 
 struct Certificates {
     /// Each port with its value of the label `file`, which is the same as in `flamelake_reloaded_file_good`.
@@ -51,15 +51,15 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
 fn read_startup_files(settings: &ServerSettings) -> Vec<(&'static str, Validities)> {
     let etcd = &settings.ring.etcd;
     let bucket = &settings.storage.s3.tls_ca_path;
-    let of = |path: &str, used_as: CertificateUse| -> Validities {
-        let validity = Validity::from_file(Path::new(path), used_as).ok().flatten();
+    let of = |path: &str, used_as: CertificateKind| -> Validities {
+        let validity = CertificateValidity::from_file(Path::new(path), used_as).ok().flatten();
         validity.map(|validity| (used_as, validity)).into_iter().collect()
     };
     vec![
-        ("tls-etcd", of(&etcd.tls_cert_path, CertificateUse::Own)),
-        ("tls-etcd", of(&etcd.tls_ca_path, CertificateUse::Authorities)),
-        ("tls-bucket", of(bucket, CertificateUse::Authorities)),
-        ("tls-sign-on", of(&settings.sign_on.tls_ca_path, CertificateUse::Authorities)),
+        ("tls-etcd", of(&etcd.tls_cert_path, CertificateKind::Own)),
+        ("tls-etcd", of(&etcd.tls_ca_path, CertificateKind::Authorities)),
+        ("tls-bucket", of(bucket, CertificateKind::Authorities)),
+        ("tls-sign-on", of(&settings.sign_on.tls_ca_path, CertificateKind::Authorities)),
     ]
 }
 
@@ -80,8 +80,8 @@ impl Collector for Certificates {
         for (file, validities) in self.current() {
             for (used_as, validity) in validities {
                 let used_as = match used_as {
-                    CertificateUse::Own => "certificate",
-                    CertificateUse::Authorities => "authorities",
+                    CertificateKind::Own => "certificate",
+                    CertificateKind::Authorities => "authorities",
                 };
                 self.start.with_label_values(&[file, used_as]).set(validity.from);
                 self.expiry.with_label_values(&[file, used_as]).set(validity.until);

@@ -7,18 +7,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
-use flamelake_auth::Tokens;
-use flamelake_catalog::FORMAT_MAX;
+use flamelake_auth::TokensFile;
+use flamelake_catalog::CATALOG_FORMAT_MAX;
 use flamelake_config::{
-    ByteSize, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, Values, format_duration, parse_duration,
+    ByteSize, ConfiguredValues, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, format_duration,
+    parse_duration,
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
-use flamelake_ring::{EtcdNames, Role};
+use flamelake_ring::{EtcdNameRegistry, Role};
 use flamelake_rpc::tls::ListenTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
-use flamelake_vcs::{Vcs, VcsDeps};
+use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 use prometheus::Registry;
 
 use crate::config::ServerSettings;
@@ -76,14 +77,14 @@ const SIZES_MIN: [(&str, ByteSize); 9] = [
 ];
 
 /// Returns the warnings, or the first reason why the settings cannot work. Requires a Tokio runtime, because it builds clients.
-pub(crate) fn check_settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<Vec<String>> {
     Roles::parse(&settings.target, settings.has_peers())?;
-    flamelake_telemetry::check(&settings.telemetry)?;
+    flamelake_telemetry::check_config(&settings.telemetry)?;
     let mut warnings = check_values(settings, values)?;
     let format = settings.catalog.format_max;
     anyhow::ensure!(
-        (1..=FORMAT_MAX).contains(&format),
-        "catalog.format-max is {format}: set it to a number from 1 to {FORMAT_MAX}"
+        (1..=CATALOG_FORMAT_MAX).contains(&format),
+        "catalog.format-max is {format}: set it to a number from 1 to {CATALOG_FORMAT_MAX}"
     );
     check_folder(settings)?;
     check_storage(settings, values)?;
@@ -96,7 +97,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &Values) -> anyh
     AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
     PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;
     if !settings.auth_tokens_file.is_empty() {
-        Tokens::open(Path::new(&settings.auth_tokens_file))?;
+        TokensFile::open(Path::new(&settings.auth_tokens_file))?;
     }
     let file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = TenantLimits::open(settings.limits.clone(), file)?;
@@ -113,20 +114,20 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &Values) -> anyh
 fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     let clock = SystemClock::shared();
     if settings.has_peers() {
-        EtcdNames::new(&settings.ring, Arc::clone(&clock))?;
+        EtcdNameRegistry::new(&settings.ring, Arc::clone(&clock))?;
     }
     // The Helm chart gives all roles the same configuration file, but gives the secrets for these services only to queriers.
     if Roles::parse(&settings.target, settings.has_peers())?.has(Role::Querier) {
-        Vcs::new(&settings.vcs, VcsDeps { clock, registry: Registry::new() })?;
-        flamelake_findings::Findings::check(&settings.findings)?;
+        SourceCodeService::new(&settings.vcs, SourceCodeServiceDeps { clock, registry: Registry::new() })?;
+        flamelake_findings::FindingsService::validate_config(&settings.findings)?;
         if settings.recording_rules.enabled {
-            RecordingRules::check(&settings.recording_rules)?;
+            RecordingRules::validate_config(&settings.recording_rules)?;
         }
     }
     Ok(())
 }
 
-fn check_values(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
         let key = spec.key;
@@ -170,18 +171,18 @@ fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
     })
 }
 
-fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<()> {
+fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<()> {
     // YAML can read an unquoted folder name as a number, such as `1.10` as `1.1`. Earlier releases used the changed spelling. Using the
     // written one now would silently switch an existing installation to an empty folder, so refuse such names.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
-        if let Some((written, number)) = values.spellings(key) {
+        if let Some((written, number)) = values.written_and_numeric_forms(key) {
             bail!(
                 "{key} is {written} in {}, which YAML reads as {number}: put the name that you mean in quotes",
                 values.origin(key)
             );
         }
     }
-    Bucket::check(&settings.storage)?;
+    Bucket::validate_config(&settings.storage)?;
     flamelake_journal::log_folder(&settings.journal.url)?;
     arbiter::check(settings)
 }
@@ -220,7 +221,7 @@ mod tests {
         let keys: Vec<&str> = explained.map(|spec| spec.key).collect();
         assert!(keys.len() > 30, "{keys:?}");
         for key in keys {
-            let mut values = Values::new(ServerSettings::keys());
+            let mut values = ConfiguredValues::new(ServerSettings::keys());
             values.add_flags(Flags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap()).unwrap();
             let checked = check_settings(&ServerSettings::load(&mut values).unwrap(), &values);
             assert!(checked.as_ref().is_ok_and(Vec::is_empty), "{key}: {checked:?}");

@@ -5,8 +5,11 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use flamelake_cli::sql::USAGE as USAGE_OF_SQL;
 use flamelake_cli::terminal::print;
-use flamelake_cli::{Commands, Exit};
-use flamelake_config::{ConfigError, Environment, Flags, Section, Show, Values, markdown, nearest, show};
+use flamelake_cli::{CliCommand, ExitError};
+use flamelake_config::{
+    ConfigError, ConfiguredValues, EnvVariables, Flags, KeysToShow, Section, find_most_similar, render_markdown,
+    render_yaml,
+};
 use flamelake_telemetry::BuildInfo;
 
 use crate::allocator::Arenas;
@@ -32,21 +35,21 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let word = arguments.first().map(String::as_str).filter(|first| !first.starts_with('-'));
     // Some admin commands use a server. The others and `sql` read the bucket directly.
     let is_offline = word == Some("sql")
-        || (word == Some("admin") && arguments.get(1).is_none_or(|next| !Commands::is_admin_command(next)));
+        || (word == Some("admin") && arguments.get(1).is_none_or(|next| !CliCommand::is_admin_command(next)));
     if let Some(word) = word.filter(|_| !is_offline) {
-        let mut known = Commands::names();
+        let mut known = CliCommand::names();
         known.extend(["sql", "help"].map(str::to_owned));
         if !known.iter().any(|known| known == word) {
             let swapped =
                 || known.iter().find(|known| sorted_letters(known) == sorted_letters(word)).map(String::as_str);
-            let near = nearest(word, known.iter().map(String::as_str)).or_else(swapped);
+            let near = find_most_similar(word, known.iter().map(String::as_str)).or_else(swapped);
             let near = near.map(|near| format!("; did you mean {near}?"));
-            bail!(Exit::Usage(format!(
+            bail!(ExitError::Usage(format!(
                 "no such command: {word}{}",
                 near.as_deref().unwrap_or("; see flamelake --help")
             )));
         }
-        return runtime(1)?.block_on(Commands::read(arguments).run(server_for_files::command));
+        return runtime(1)?.block_on(CliCommand::parse_or_exit(arguments).run(server_for_files::command));
     }
     if arguments.first().is_some_and(|first| first == "admin") {
         let (mut words, flags) = offline::split(&arguments[1..]);
@@ -59,7 +62,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return run_admin(&words, Flags::parse(flags, &ServerSettings::keys())?);
     }
     if arguments.first().is_some_and(|first| first == "sql") {
-        let sql = Sql::parse(&arguments[1..]).map_err(|error| Exit::usage(format!("{error:#}")))?;
+        let sql = Sql::parse(&arguments[1..]).map_err(|error| ExitError::usage_error(format!("{error:#}")))?;
         let Some(sql) = sql else { return print(USAGE_OF_SQL) };
         let (settings, _) = load(sql.flags()?)?;
         return runtime(1)?.block_on(sql.run(&settings));
@@ -75,7 +78,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print(&format!("flamelake {}\n", BuildInfo::current()));
     }
     if flags.take("config.docs").is_some() {
-        return print(&markdown(&ServerSettings::keys()));
+        return print(&render_markdown(&ServerSettings::keys()));
     }
     let show_only = flags.take("config.show").is_some();
     let check_only = flags.take("config.check");
@@ -86,7 +89,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if show_only {
         memory::derive(&mut settings, &values);
         crate::retention_size::derive(&mut settings, &values);
-        return print(&show(&settings, &values, Show::All));
+        return print(&render_yaml(&settings, &values, KeysToShow::All));
     }
     if check_only.is_some() {
         for warning in runtime(1)?.block_on(async { check::check_settings(&settings, &values) })? {
@@ -124,12 +127,12 @@ impl std::fmt::Display for AlreadyLogged {
     }
 }
 
-fn load(mut flags: Flags) -> Result<(ServerSettings, Values), ConfigError> {
-    let mut values = Values::new(ServerSettings::keys());
+fn load(mut flags: Flags) -> Result<(ServerSettings, ConfiguredValues), ConfigError> {
+    let mut values = ConfiguredValues::new(ServerSettings::keys());
     // This flag is accepted for compatibility and has no effect, because variables are always expanded.
     let _ = flags.take("config.expand-env");
     if let Some(file) = flags.take("config.file") {
-        values.add_file(&PathBuf::from(file), &Environment::Process)?;
+        values.add_file(&PathBuf::from(file), &EnvVariables::Process)?;
     }
     values.add_flags(flags)?;
     Ok((ServerSettings::load(&mut values)?, values))

@@ -4,32 +4,32 @@
 use std::sync::Arc;
 
 use axum::Router;
-use flamelake_api::roles::meter::Meter;
-use flamelake_cluster::Lifecycle;
-use flamelake_rpc::App;
+use flamelake_api::roles::meter::UsageMeter;
+use flamelake_cluster::ProcessLifecycle;
+use flamelake_rpc::PortRoutes;
 use tokio_util::sync::CancellationToken;
 
 /// Starts something that runs for the lifetime of the process.
-pub(crate) type Task = Box<dyn FnOnce(&mut Lifecycle) + Send>;
+pub(crate) type Task = Box<dyn FnOnce(&mut ProcessLifecycle) + Send>;
 
 /// The routes and tasks of one part of the server, grouped by port. The default is empty.
 #[derive(Default)]
 pub(crate) struct Contribution {
     /// Routes for users, on the public port.
-    pub(crate) public: App,
+    pub(crate) public: PortRoutes,
     /// The routes of the query API alone, without the other public routes. The MCP tools at `/mcp` call them.
-    pub(crate) queries: Option<App>,
+    pub(crate) queries: Option<PortRoutes>,
     /// The routes that report refused pushes, which the tools of `/mcp` also call.
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
-    pub(crate) operators: App,
+    pub(crate) operators: PortRoutes,
     /// The routes of the delete API and the admin API. They are on the same port as the field `operators`. If tokens are required, they are
     /// also on the public port.
     pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
-    pub(crate) members: App,
+    pub(crate) members: PortRoutes,
     /// The usage counters of the roles, from which each tenant's usage is computed.
-    pub(crate) meters: Vec<Arc<Meter>>,
+    pub(crate) meters: Vec<Arc<UsageMeter>>,
     pub(crate) tasks: Vec<Task>,
 }
 
@@ -40,7 +40,7 @@ impl Contribution {
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) -> Self {
-        self.on_start(move |lifecycle| lifecycle.background(name, work))
+        self.on_start(move |lifecycle| lifecycle.spawn_background_task(name, work))
     }
 
     /// Adds a task that may finish early without stopping the process, for example because it has nothing to do here.
@@ -52,7 +52,7 @@ impl Contribution {
     }
 
     /// Adds a callback that runs at startup, and registers its own tasks with the supervisor of the process.
-    pub(crate) fn on_start(mut self, start: impl FnOnce(&mut Lifecycle) + Send + 'static) -> Self {
+    pub(crate) fn on_start(mut self, start: impl FnOnce(&mut ProcessLifecycle) + Send + 'static) -> Self {
         self.tasks.push(Box::new(start));
         self
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_auth::{Guard, Operators, SignOn};
-use flamelake_rpc::App;
+use flamelake_auth::{AccessGuard, OperatorPolicy, SignOn};
+use flamelake_rpc::PortRoutes;
 
 use crate::access::access;
 use crate::contribution::Contribution;
@@ -17,19 +17,22 @@ pub(crate) fn open(
     process: &Process,
     system: &BuiltRoles,
     reloader: &mut Reloader,
-) -> anyhow::Result<(Guard, Contribution)> {
+) -> anyhow::Result<(AccessGuard, Contribution)> {
     let Process { settings, clock, registry, .. } = process;
     let tokens = system.tokens.clone();
     if let Some(tokens) = &tokens {
         reloader.watch_tokens(tokens);
     }
     let sign_on = SignOn::new(&settings.sign_on, tokens.as_ref(), clock)?;
-    let operators = if settings.auth_open_admin { Operators::Everybody } else { Operators::Local };
+    let operators = if settings.auth_open_admin { OperatorPolicy::Everybody } else { OperatorPolicy::Local };
     let guard = match tokens {
-        Some(tokens) => Guard::new(tokens, access, registry),
-        None => Guard::without_tokens(operators, access, registry),
+        Some(tokens) => AccessGuard::new(tokens, access, registry),
+        None => AccessGuard::without_tokens(operators, access, registry),
     };
-    let guard = guard.with_gate(Arc::clone(&system.directory) as _).with_sign_on(sign_on.as_ref().map(SignOn::sealer));
-    let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on::routes(sign_on)));
+    let guard = guard
+        .with_access_directory(Arc::clone(&system.directory) as _)
+        .with_sign_on(sign_on.as_ref().map(SignOn::sealer));
+    let public =
+        sign_on.map_or_else(PortRoutes::new, |sign_on| PortRoutes::new().with_http_routes(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))
 }

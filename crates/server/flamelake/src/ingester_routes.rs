@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use flamelake_cluster::Cluster;
 use flamelake_ingester::Ingester;
 use flamelake_model::StatusError;
-use flamelake_rpc::{App, HttpError};
+use flamelake_rpc::{HttpError, PortRoutes};
 use flamelake_runtime::Readiness;
 use flamelake_wire::cluster::{DownscaleStatus, ShutdownStatus};
 use tracing::info;
@@ -45,7 +45,7 @@ impl IngesterControl {
 
 /// Returns the routes, which are for operators.
 pub(crate) fn contribution(control: IngesterControl) -> Contribution {
-    Contribution { operators: App::new().plain(routes(control)), ..Contribution::default() }
+    Contribution { operators: PortRoutes::new().with_http_routes(routes(control)), ..Contribution::default() }
 }
 
 fn routes(control: IngesterControl) -> Router {
@@ -65,8 +65,8 @@ async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, Ht
     let ingester = control.ingester()?;
     info!("shutdown of the ingester was requested");
     control.readiness.set("ingester", false);
-    control.cluster.retire().await;
-    let finished = control.cluster.leave(Some(ingester), Duration::ZERO).await;
+    control.cluster.stop_accepting_work().await;
+    let finished = control.cluster.leave_ring(Some(ingester), Duration::ZERO).await;
     if !finished {
         let message = "some profiles could not be written to blocks, but remain in the write-ahead log: check the server logs, and try again";
         return Err(StatusError::unavailable(message).into());
@@ -82,13 +82,13 @@ async fn prepared(State(control): State<IngesterControl>) -> Result<Response, Ht
 /// Makes the next SIGTERM commit everything, regardless of `ring.unregister-on-shutdown` and of where the log is stored.
 async fn prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    control.cluster.prepare_to_leave(true);
+    control.cluster.set_leaves_at_stop(true);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn cancel_prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    control.cluster.prepare_to_leave(false);
+    control.cluster.set_leaves_at_stop(false);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use flamelake_object_storage::remove_leftovers;
+use flamelake_object_storage::remove_unfinished_files;
 use flamelake_runtime::clock::SharedClock;
 use tracing::{info, warn};
 
@@ -28,7 +28,7 @@ pub(crate) async fn remove(settings: &ServerSettings, clock: &SharedClock) {
     let clean = move || {
         // A single server also removes files with a time in the future, which occur after the clock was set back.
         let before = if is_alone { now + WRITE_TIME_MAX } else { now.min(read_clock_of(&folder)?) - WRITE_TIME_MAX };
-        SERVER_FOLDERS.iter().map(|name| remove_leftovers(&folder.join(name), before)).sum::<io::Result<u64>>()
+        SERVER_FOLDERS.iter().map(|name| remove_unfinished_files(&folder.join(name), before)).sum::<io::Result<u64>>()
     };
     match flamelake_runtime::spawn_blocking(clean).await {
         Ok(Ok(0)) => {}
@@ -77,7 +77,8 @@ mod tests {
         settings.storage.filesystem.dir = folder.path().display().to_string();
         settings.ring.etcd.endpoints = vec!["127.0.0.1:1".to_owned()];
         let ahead = (now + 2 * WRITE_TIME_MAX).duration_since(SystemTime::UNIX_EPOCH).unwrap();
-        remove(&settings, &flamelake_testkit::FakeClock::at_unix_nanos(ahead.as_nanos() as i64).shared()).await;
+        remove(&settings, &flamelake_testkit::FakeClock::at_unix_nanos(ahead.as_nanos() as i64).to_shared_clock())
+            .await;
         assert!(fresh.exists() && !old.exists());
     }
 }

@@ -43,7 +43,7 @@ mod server_for_files;
 
 use std::process::ExitCode;
 
-use flamelake_cli::{Exit, terminal};
+use flamelake_cli::{ExitError, terminal};
 use flamelake_telemetry::BuildInfo;
 
 /// jemalloc was chosen after profiling long-running processes: it returns freed memory, and does not fragment with many threads.
@@ -51,15 +51,15 @@ use flamelake_telemetry::BuildInfo;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    BuildInfo::set_origin(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
+    BuildInfo::set_revision_and_branch(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match cli::run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             if !error.is::<cli::AlreadyLogged>() {
-                terminal::say_error(&error);
+                terminal::print_error(&error);
             }
-            Exit::code(&error)
+            ExitError::exit_code_of(&error)
         }
     }
 }

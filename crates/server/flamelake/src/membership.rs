@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, GrpcRemote};
-use flamelake_ring::{Instance, MemberId, Ring, RingConfig, RingDeps, Role};
-use flamelake_rpc::peer::Peers;
+use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, GrpcMemberConnector};
+use flamelake_ring::{MemberId, MemberIdentity, Ring, RingConfig, RingDeps, Role};
+use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use ulid::Ulid;
 
@@ -27,7 +27,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         commit_within: settings.ingester.shutdown_timeout,
         lease_ttl: settings.ring.lease_ttl,
     };
-    let instance = Instance {
+    let instance = MemberIdentity {
         id: member_id(&settings.ring)?,
         incarnation: Ulid::new(),
         roles: roles.to_vec(),
@@ -37,12 +37,12 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         // writes none. It must accept pushes while the bucket is down, and could not write a mark then.
         opens_marks: roles.has(Role::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
-        reads_format: Some(flamelake_catalog::FORMAT_MAX),
+        reads_format: Some(flamelake_catalog::CATALOG_FORMAT_MAX),
         log_url: roles.has(Role::Ingester).then_some(log_url),
     };
     let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };
     let ring = Ring::open(settings.ring.clone(), deps).await?;
-    let remote = GrpcRemote::new(Peers::new(settings.peers.clone()).with_tls(tls.peers.clone()));
+    let remote = GrpcMemberConnector::new(PeerChannels::new(settings.peers.clone()).with_tls(tls.peers.clone()));
     Ok(Cluster::new(config, instance, ClusterDeps { ring, remote: Arc::new(remote), clock: SharedClock::clone(clock) }))
 }
 

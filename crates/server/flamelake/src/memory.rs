@@ -4,7 +4,7 @@
 //! MiB and a machine of 256 GiB. The shares are estimates, and not every allocation is counted. Requests are therefore also refused while
 //! the process as a whole is close to the budget.
 
-use flamelake_config::{ByteSize, Values};
+use flamelake_config::{ByteSize, ConfiguredValues};
 use flamelake_ring::Role;
 use flamelake_runtime::memory::{MemoryPressure, available_bytes};
 
@@ -129,14 +129,14 @@ fn round_down_to_mib(bytes: u64) -> u64 {
 }
 
 /// Fills in `memory.limit` and every limit that the operator has not set.
-pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
+pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     if settings.memory_limit.0 == 0 {
         let available = available_bytes().unwrap_or(UNKNOWN_BYTES);
         settings.memory_limit = ByteSize(round_down_to_mib(available - available / KERNEL_RESERVE_DIVISOR));
     }
     let limit = settings.memory_limit.0;
     // Query results have no key of their own, so their limit follows the memory budget.
-    flamelake_runtime::memory::set_limit(limit);
+    flamelake_runtime::memory::set_memory_limit_bytes(limit);
     // A process without an ingester has more memory for its other roles. Ignore an invalid `target` here, because another check refuses it.
     let roles = Roles::parse(&settings.target, true);
     let runs = |role: Role| roles.as_ref().is_ok_and(|roles| roles.has(role));
@@ -162,7 +162,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
 
 /// Returns the threshold above which requests are refused: seven eighths of the limit, which leaves room for requests in flight.
 pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
-    MemoryPressure::above(settings.memory_limit.0 / 8 * 7)
+    MemoryPressure::with_limit_bytes(settings.memory_limit.0 / 8 * 7)
 }
 
 /// Renders the table in `docs/operations/memory.md`.
@@ -206,7 +206,7 @@ mod tests {
 
     fn derived(flags: &[&str]) -> ServerSettings {
         let flags: Vec<String> = flags.iter().map(|flag| format!("--{flag}")).collect();
-        let mut values = Values::new(ServerSettings::keys());
+        let mut values = ConfiguredValues::new(ServerSettings::keys());
         values.add_flags(Flags::parse(&flags, &ServerSettings::keys()).unwrap()).unwrap();
         let mut settings = ServerSettings::load(&mut values).unwrap();
         derive(&mut settings, &values);

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::verify::verify_block;
-use flamelake_catalog::{CatalogState, CatalogStore, Verification};
+use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerification};
 use flamelake_cli::terminal::print;
-use flamelake_cli::{Exit, show_time};
-use flamelake_journal::{JournalConfig, LogStore, OldEpoch, Segment, older_epochs, open_log_store};
+use flamelake_cli::{ExitError, show_time};
+use flamelake_journal::{JournalConfig, LogStore, OldEpoch, Segment, open_log_store, open_older_epochs};
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, FeatureCheck};
+use flamelake_object_storage::{Bucket, StoreFeatureCheck};
 use flamelake_runtime::clock::SystemClock;
 use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -129,13 +129,13 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
         ["log", "inspect", ingester] => offline.log_inspect(ingester, None).await,
         ["log", "inspect", ingester, epoch] => offline.log_inspect(ingester, Some(epoch)).await,
         ["log", "abandon"] => abandon_logs(&offline.bucket).await,
-        _ => bail!(Exit::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
+        _ => bail!(ExitError::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
     }
 }
 
 async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Result<()> {
     let findings = bucket.check_features(version_id_implies_versioning(settings)).await;
-    for FeatureCheck { what, outcome } in &findings {
+    for StoreFeatureCheck { what, outcome } in &findings {
         print(&match outcome {
             Ok(text) => format!("good    {what}: {text}\n"),
             Err(text) => format!("FAILED  {what}: {text}\n"),
@@ -177,8 +177,8 @@ impl Offline {
                 format_time(block.min_time_ns),
                 format_time(block.max_time_ns),
                 block.partition_count(),
-                block.profiles(),
-                block.samples(),
+                block.profile_count(),
+                block.sample_count(),
                 block.bytes,
                 block.shard
             )?;
@@ -247,7 +247,7 @@ impl Offline {
     }
 
     async fn catalog_verify(&self, tenant: &TenantId) -> anyhow::Result<()> {
-        let Verification { state, damage, adoptable, incomplete, kept } = self.catalog.verify(tenant).await?;
+        let CatalogVerification { state, damage, adoptable, incomplete, kept } = self.catalog.verify(tenant).await?;
         let mut text = String::new();
         for (key, reason) in &damage {
             writeln!(text, "{key}: damaged: {reason}")?;
@@ -311,7 +311,7 @@ impl Offline {
         let logs = self.logs()?;
         let mut text = format!("{:<30}  {:<26}  BYTES\n", "INGESTER", "EPOCH");
         for ingester in logs.ingesters().await?.iter().filter(|name| only.is_none_or(|only| only == *name)) {
-            for epoch in older_epochs(&logs, ingester, None).await? {
+            for epoch in open_older_epochs(&logs, ingester, None).await? {
                 writeln!(text, "{ingester:<30}  {:<26}  {}", epoch.id().epoch, bytes_of(&epoch).await)?;
             }
         }
@@ -323,7 +323,7 @@ impl Offline {
     /// Lists the segments of a log. It does not seal the log, because an ingester may still be writing to it.
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
-        let epochs = older_epochs(&logs, ingester, None).await?;
+        let epochs = open_older_epochs(&logs, ingester, None).await?;
         ensure!(!epochs.is_empty(), "ingester {ingester:?} has no log: `log list` lists the ingesters that have one");
         let mut covered = Watermarks::default();
         print(&format!(
@@ -348,7 +348,7 @@ impl Offline {
         for entry in &segment.entries {
             let (frames, bytes) = tenants.entry(&entry.tenant).or_default();
             *frames += entry.frames.len();
-            *bytes += entry.bytes();
+            *bytes += entry.encoded_bytes();
         }
         let epoch_id = epoch.id().epoch;
         let seq = segment.seq;
@@ -381,7 +381,7 @@ impl Offline {
 type Watermarks = BTreeMap<(TenantId, String), u64>;
 
 async fn bytes_of(epoch: &OldEpoch) -> String {
-    epoch.bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
+    epoch.stored_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
 }
 
 fn format_time(ns: i64) -> String {

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use axum::Router;
 use flamelake_api::{FILE_DESCRIPTOR_SET, METHODS};
-use flamelake_auth::Guard;
-use flamelake_cluster::Lifecycle;
-use flamelake_config::Values;
+use flamelake_auth::AccessGuard;
+use flamelake_cluster::ProcessLifecycle;
+use flamelake_config::ConfiguredValues;
 use flamelake_ring::Role;
-use flamelake_rpc::{AllowedHosts, App, Health, PathPrefix, RpcRouter, Server, ServerConfig, ServerMetrics};
+use flamelake_rpc::{
+    AllowedHosts, PathPrefix, PortRoutes, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
+};
 use flamelake_runtime::clock::SharedClock;
 
 use crate::admin::{self, StatusState, starting_routes};
@@ -53,10 +55,10 @@ pub(crate) struct ListenAddresses {
 impl Ports {
     /// Binds all ports. Until [`Ports::serve`] is called, the public port and the admin port only report the progress of the startup.
     pub(crate) async fn open(
-        lifecycle: &mut Lifecycle,
+        lifecycle: &mut ProcessLifecycle,
         process: &Process,
         admin: &StatusState,
-        values: &Values,
+        values: &ConfiguredValues,
     ) -> anyhow::Result<Self> {
         let Process { settings, tls, clock, registry, .. } = process;
         let metrics = ServerMetrics::register(registry, Arc::clone(clock)).with_exemplars(admin.exemplars.clone());
@@ -97,42 +99,60 @@ impl Ports {
     /// Starts to serve the contributed routes. The status routes of `admin` are on both the public port and the admin port.
     pub(crate) fn serve(
         self,
-        lifecycle: &mut Lifecycle,
+        lifecycle: &mut ProcessLifecycle,
         settings: &ServerSettings,
-        guard: Guard,
-        health: &Health,
+        guard: AccessGuard,
+        health: &ServiceHealth,
         admin: &StatusState,
         parts: Contribution,
     ) -> anyhow::Result<()> {
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
-        let build = |app: App| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
+        let build =
+            |app: PortRoutes| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
         let for_clients = || {
-            let app =
-                App::new().rpc(admin::rpc()).plain(admin::routes(admin.clone())).plain(flamelake_web::file_routes());
-            app.allowed_hosts(hosts.clone())
+            let app = PortRoutes::new()
+                .with_rpc_methods(admin::rpc())
+                .with_http_routes(admin::routes(admin.clone()))
+                .with_http_routes(flamelake_web::static_asset_routes());
+            app.with_allowed_hosts(hosts.clone())
         };
         let Contribution { public, queries, refusals, operators, guarded, members, .. } = parts;
-        let public = for_clients().rpc(known_methods()).merge(public).health(health).reflection(FILE_DESCRIPTOR_SET);
+        let public = for_clients()
+            .with_rpc_methods(known_methods())
+            .merge(public)
+            .with_health_service(health)
+            .with_grpc_reflection(FILE_DESCRIPTOR_SET);
         let public = match queries {
             Some(queries) => {
                 let has_tls = self.listening.has_tls;
                 let path_prefix = &settings.http_tls.path_prefix;
-                public.plain(flamelake_mcp::routes(build(queries.plain(refusals))?, has_tls, path_prefix, self.clock))
+                public.with_http_routes(flamelake_mcp::routes(
+                    build(queries.with_http_routes(refusals))?,
+                    has_tls,
+                    path_prefix,
+                    self.clock,
+                ))
             }
             None => public,
         };
         let (public, operators) = if settings.admin_listen_port == 0 {
-            (public.merge(operators).plain(guarded), App::new())
+            (public.merge(operators).with_http_routes(guarded), PortRoutes::new())
         } else {
             // If tokens are required, also serve the delete API and the admin API on the public port, where the token's rights protect
             // them.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
-            (public.plain(own), for_clients().plain(flamelake_web::admin_root()).merge(operators).plain(guarded))
+            (
+                public.with_http_routes(own),
+                for_clients()
+                    .with_http_routes(flamelake_web::admin_redirect_route())
+                    .merge(operators)
+                    .with_http_routes(guarded),
+            )
         };
-        let members = members.health(health).reflection(FILE_DESCRIPTOR_SET);
+        let members = members.with_health_service(health).with_grpc_reflection(FILE_DESCRIPTOR_SET);
 
-        let operators = build(operators.guard(Some(guard.clone().for_admin_port())))?;
-        self.public.set(build(public.guard(Some(guard)))?);
+        let operators = build(operators.with_auth_guard(Some(guard.clone().for_admin_port())))?;
+        self.public.set(build(public.with_auth_guard(Some(guard)))?);
         if let Some(port) = self.internal {
             run(lifecycle, "internal port", &self.config, port, build(members)?);
         }
@@ -171,13 +191,13 @@ async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetri
     Ok(Some(Server::bind_host(host, port, config, metrics.clone()).await?))
 }
 
-fn run(lifecycle: &mut Lifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
-    lifecycle.port(name, config.drain_timeout, |stop| port.run(app, stop));
+fn run(lifecycle: &mut ProcessLifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
+    lifecycle.serve_port(name, config.drain_timeout, |stop| port.run(app, stop));
 }
 
 /// Declares the methods of the public API, so that those without a handler respond with `unimplemented`. The service for recording rules is
 /// left out, because it does not exist at all while they are disabled.
 fn known_methods() -> RpcRouter {
     let known = METHODS.iter().filter(|method| !method.path.contains("RecordingRules"));
-    RpcRouter::new().known_methods(known.map(|method| (method.path, method.no_side_effects)))
+    RpcRouter::new().declare_known_methods(known.map(|method| (method.path, method.no_side_effects)))
 }

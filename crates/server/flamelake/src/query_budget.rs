@@ -24,7 +24,8 @@ struct BudgetMetrics {
 /// are refused at 14/16.
 pub(crate) fn install(process: &Process) {
     let limit = process.settings.memory_limit.0;
-    let budget = QueryBudget::new(limit / 8 * 5, MemoryPressure::above(limit / 16 * 13), Arc::clone(&process.clock));
+    let budget =
+        QueryBudget::new(limit / 8 * 5, MemoryPressure::with_limit_bytes(limit / 16 * 13), Arc::clone(&process.clock));
     budget.install();
     export(
         &process.registry,
@@ -58,7 +59,7 @@ impl Collector for BudgetMetrics {
     fn collect(&self) -> Vec<MetricFamily> {
         let _updating = self.updating.lock();
         let (restarts, refusals) = self.budget.restarts_and_refusals();
-        self.bytes.set(i64::try_from(self.budget.bytes()).unwrap_or(i64::MAX));
+        self.bytes.set(i64::try_from(self.budget.reserved_bytes()).unwrap_or(i64::MAX));
         self.restarts.inc_by(restarts - self.restarts.get());
         self.refusals.inc_by(refusals - self.refusals.get());
         [self.bytes.collect(), self.restarts.collect(), self.refusals.collect()].concat()

@@ -5,7 +5,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::Tokens;
+use flamelake_auth::TokensFile;
 use flamelake_config::TenantLimits;
 use flamelake_rpc::tls::{ListenTls, PeerTls};
 use flamelake_runtime::clock::SharedClock;
@@ -33,7 +33,7 @@ impl Reloadable for TenantLimits {
     }
 }
 
-impl Reloadable for Tokens {
+impl Reloadable for TokensFile {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload(self)?)
     }
@@ -81,7 +81,7 @@ impl Reloader {
         self.add("limits", Arc::clone(limits) as _);
     }
 
-    pub(crate) fn watch_tokens(&mut self, tokens: &Arc<Tokens>) {
+    pub(crate) fn watch_tokens(&mut self, tokens: &Arc<TokensFile>) {
         self.add("tokens", Arc::clone(tokens) as _);
     }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::ensure;
-use flamelake_config::{ByteSize, Values};
+use flamelake_config::{ByteSize, ConfiguredValues};
 
 use crate::config::ServerSettings;
 
@@ -22,7 +22,7 @@ const LOG_FILES: u64 = 8;
 const DISK_PERCENT_MAX: u64 = 85;
 
 /// Lowers the size limits of the write-ahead log to fit `compactor.retention-size`, unless the operator has set them.
-pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
+pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     let size = settings.compactor.retention_size.0;
     if size == 0 {
         return;
@@ -44,7 +44,7 @@ pub(crate) fn bytes_for_tenants(settings: &ServerSettings) -> Option<u64> {
 }
 
 /// Refuses a size that cannot work, and returns a warning if it does not fit the disk.
-pub(crate) fn check(settings: &ServerSettings, values: &Values) -> anyhow::Result<Option<String>> {
+pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<Option<String>> {
     let size = settings.compactor.retention_size;
     if size.0 == 0 {
         return Ok(None);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use flamelake_auth::Guard;
-use flamelake_cluster::{Cluster, Lifecycle};
-use flamelake_config::{Show, Values, show};
-use flamelake_rpc::Health;
+use flamelake_auth::AccessGuard;
+use flamelake_cluster::{Cluster, ProcessLifecycle};
+use flamelake_config::{ConfiguredValues, KeysToShow, render_yaml};
+use flamelake_rpc::ServiceHealth;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::{Readiness, inject_task_panic, stop_signal};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};
@@ -42,7 +42,7 @@ const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
 
 /// Runs until SIGTERM or SIGINT. `flamelake_cluster::Lifecycle` defines the order in which the parts stop.
-pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Result<()> {
+pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> anyhow::Result<()> {
     let mut settings = given.clone();
     memory::derive(&mut settings, values);
     crate::retention_size::derive(&mut settings, values);
@@ -51,7 +51,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     for warning in check::check_settings(&given, values)? {
         warn!("{warning}");
     }
-    flamelake_runtime::system::warn_of_missing_facts();
+    flamelake_runtime::system::warn_of_unreported_system_values();
     let clock = SystemClock::shared();
     let registry = flamelake_telemetry::new_registry();
     let started = clock.monotonic();
@@ -59,7 +59,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let Process { settings, clock, registry, .. } = &process;
     query_budget::install(&process);
     let state = State::new();
-    let mut lifecycle = Lifecycle::new(Arc::clone(clock));
+    let mut lifecycle = ProcessLifecycle::new(Arc::clone(clock));
 
     // 1. Open the ports, which report the progress of the startup.
     let admin = StatusState {
@@ -74,13 +74,13 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     private_folders::restrict(settings);
 
     // 2. Read the ring.
-    let cluster = Arc::new(lifecycle.unless_failed(membership::open(&process)).await??);
-    lifecycle.ring(&cluster);
+    let cluster = Arc::new(lifecycle.run_startup_step(membership::open(&process)).await??);
+    lifecycle.supervise_ring(&cluster);
     state.readiness.set(RING, true);
 
     // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
-    let system = lifecycle.unless_failed(built).await?.context("start")?;
+    let system = lifecycle.run_startup_step(built).await?.context("start")?;
     let ingester = system.ingester.clone();
     let ownership = system.ownership.clone();
     state.readiness.set(REPLAY, true);
@@ -124,7 +124,7 @@ fn parts(
     cluster: &Arc<Cluster>,
     admin: &StatusState,
     system: BuiltRoles,
-) -> anyhow::Result<(Guard, Contribution)> {
+) -> anyhow::Result<(AccessGuard, Contribution)> {
     let Process { settings, tls, clock, registry, .. } = process;
     disks::register(settings, registry);
     certificates::register(settings, tls, registry);
@@ -159,7 +159,7 @@ fn start_telemetry(settings: &ServerSettings) -> anyhow::Result<TelemetryGuard> 
 /// The status that the process reports at `/ready` and through `grpc.health.v1`.
 struct State {
     readiness: Arc<Readiness>,
-    health: Health,
+    health: ServiceHealth,
 }
 
 impl State {
@@ -168,50 +168,50 @@ impl State {
         for step in [RING, REPLAY, START] {
             readiness.set(step, false);
         }
-        Self { readiness, health: Health::new() }
+        Self { readiness, health: ServiceHealth::new() }
     }
 
     fn set_ready(&self, is_ready: bool) {
         self.readiness.set(START, is_ready);
-        self.health.set("", is_ready);
+        self.health.set_serving("", is_ready);
     }
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
-    fn watch_ownership(&self, ownership: &Arc<Ownership>, lifecycle: &mut Lifecycle) {
+    fn watch_ownership(&self, ownership: &Arc<Ownership>, lifecycle: &mut ProcessLifecycle) {
         let ownership = Arc::clone(ownership);
         let readiness = Arc::clone(&self.readiness);
         let health = self.health.clone();
-        lifecycle.background("ownership", |stop| async move {
+        lifecycle.spawn_background_task("ownership", |stop| async move {
             if stop.run_until_cancelled(ownership.until_replaced()).await.is_some() {
                 readiness.set(BUCKET, false);
-                health.set("", false);
+                health.set_serving("", false);
                 stop.cancelled().await;
             }
         });
     }
 
     /// Reports the process as not ready when it stops, even if it stops because one of its parts failed.
-    fn report_shutdown(&self, lifecycle: &mut Lifecycle) {
+    fn report_shutdown(&self, lifecycle: &mut ProcessLifecycle) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
-        lifecycle.on_stop_notify("readiness", async move {
+        lifecycle.add_shutdown_notification("readiness", async move {
             state.set_ready(false);
-            state.health.end();
+            state.health.end_watch_streams();
         });
     }
 }
 
-fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Values) -> ConfigTexts {
+fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &ConfiguredValues) -> ConfigTexts {
     ConfigTexts {
-        all: show(settings, values, Show::All),
-        diff: show(given, values, Show::Diff),
-        defaults: show(settings, values, Show::Defaults),
+        all: render_yaml(settings, values, KeysToShow::All),
+        diff: render_yaml(given, values, KeysToShow::Diff),
+        defaults: render_yaml(settings, values, KeysToShow::Defaults),
     }
 }
 
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = stop_signal() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.superseded() => "another process uses the same ring.instance-id",
+        () = cluster.wait_until_superseded() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }

@@ -36,7 +36,7 @@ async fn callback(
 }
 
 async fn token(State(sign_on): State<SignOn>, Json(request): Json<SessionRequest>) -> Result<Response, HttpError> {
-    Ok(([(header::CACHE_CONTROL, "no-store")], Json(sign_on.token(&request)?)).into_response())
+    Ok(([(header::CACHE_CONTROL, "no-store")], Json(sign_on.redeem_login_code(&request)?)).into_response())
 }
 
 async fn logout(State(sign_on): State<SignOn>) -> Response {

@@ -9,8 +9,8 @@ use anyhow::ensure;
 use flamelake_block::meta::BlockMeta;
 use flamelake_catalog::CatalogStore;
 use flamelake_cli::sql::{Arguments, DuckDb};
-use flamelake_cli::terminal::{print as print_out, remark};
-use flamelake_cli::{flush, show_time};
+use flamelake_cli::terminal::{print as print_out, print_to_stderr};
+use flamelake_cli::{flush_tenant, show_time};
 use flamelake_config::{Flags, Section as _};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
@@ -40,9 +40,9 @@ impl Sql {
         let Arguments { statement, tenant, print, output, from_ms, until_ms, url, .. } = self.arguments;
         let variable = || std::env::var("FLAMELAKE_URL").ok().filter(|url| !url.is_empty());
         if let Some(url) = url.or_else(variable)
-            && let Err(error) = flush(&url, tenant.as_str()).await
+            && let Err(error) = flush_tenant(&url, tenant.as_str()).await
         {
-            remark(&format!(
+            print_to_stderr(&format!(
                 "flamelake: the most recent profiles are missing here, because {url} did not write them to blocks: {error:#}"
             ));
         }
@@ -69,7 +69,7 @@ impl Sql {
             Some(statement) => duckdb.run(&script, &statement, output).await,
             None => {
                 print_overview(&live, tenant.as_str());
-                duckdb.shell(&script).await
+                duckdb.open_prompt(&script).await
             }
         }
     }

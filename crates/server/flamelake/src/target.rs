@@ -1,7 +1,7 @@
 //! Which roles run in this process (`target`).
 
 use anyhow::bail;
-use flamelake_config::nearest;
+use flamelake_config::find_most_similar;
 use flamelake_ring::Role;
 
 /// The target that runs all roles in one process.
@@ -54,7 +54,8 @@ fn resolve(name: &str) -> anyhow::Result<Vec<Role>> {
             Some(role) => vec![role],
             None => {
                 let known = [ALL, "write", "read", "backend"].into_iter().chain(Role::ALL.map(Role::name));
-                let hint = nearest(one, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+                let hint =
+                    find_most_similar(one, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
                 bail!("target {one:?} is unknown{hint}");
             }
         },

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_catalog::CatalogStore;
-use flamelake_ring::{MemberId, RingHandle, Role, Snapshot};
+use flamelake_ring::{MemberId, RingHandle, RingSnapshot, Role};
 use flamelake_store_gateway::StoreGateway;
 use tracing::{info, warn};
 
@@ -28,12 +28,12 @@ impl WarmUp {
             if owners.give_more_to(&self.own, before.as_ref()) {
                 self.load_indexes(&ring).await;
             }
-            ring = self.ring.until(|newer| Owners::of(newer) != owners).await;
+            ring = self.ring.wait_for_snapshot(|newer| Owners::of(newer) != owners).await;
             before = Some(owners);
         }
     }
 
-    async fn load_indexes(&self, ring: &Snapshot) {
+    async fn load_indexes(&self, ring: &RingSnapshot) {
         let is_own = |block| ring.gateways_for(block, 1).first().is_none_or(|owner| owner.id == self.own);
         match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
             Ok(blocks) => {
@@ -53,7 +53,7 @@ impl WarmUp {
 struct Owners(BTreeMap<MemberId, Vec<u32>>);
 
 impl Owners {
-    fn of(ring: &Snapshot) -> Self {
+    fn of(ring: &RingSnapshot) -> Self {
         let usable = ring.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
@@ -74,7 +74,7 @@ impl Owners {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{FORMAT, Member, MemberStatus, State};
+    use flamelake_ring::{MEMBER_FORMAT_VERSION, Member, MemberStatus, State};
 
     use super::*;
 
@@ -82,7 +82,7 @@ mod tests {
     fn owners(names: &[&str]) -> Owners {
         let status = |name: &&str| {
             let member = Member {
-                format: FORMAT,
+                format: MEMBER_FORMAT_VERSION,
                 id: MemberId::parse(name.trim_end_matches("-down")).unwrap(),
                 incarnation: Default::default(),
                 roles: vec![if name.starts_with('g') { Role::StoreGateway } else { Role::Ingester }],
@@ -100,7 +100,7 @@ mod tests {
             };
             MemberStatus::new(Arc::new(member), !name.ends_with("-down"), false)
         };
-        Owners::of(&Snapshot::new(names.len() as u64, names.iter().map(status).collect()))
+        Owners::of(&RingSnapshot::new(names.len() as u64, names.iter().map(status).collect()))
     }
 
     #[test]

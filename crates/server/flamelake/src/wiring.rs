@@ -12,17 +12,17 @@ mod admin;
 
 use std::sync::Arc;
 
-use flamelake_admin::Directory;
+use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
-    AdminTargets, IngesterAdminApi, IngesterApi, IngesterQueryApi, Member, QueryTargets, SingleIngester,
-    StoreGatewayApi,
+    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterQueryApi, IngestersForDeletes, IngestersForQueries,
+    SingleIngester, StoreGatewayApi,
 };
-use flamelake_auth::Tokens;
-use flamelake_cluster::{Cluster, RingInquiries, member_service};
+use flamelake_auth::TokensFile;
+use flamelake_cluster::{Cluster, RingBroadcaster, member_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
-use flamelake_rpc::App;
-use flamelake_rpc::peer::Peers;
+use flamelake_rpc::PortRoutes;
+use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
@@ -41,8 +41,8 @@ pub(crate) struct BuiltRoles {
     /// This server's claim to be the only server that writes to the bucket. `None` in a cluster.
     pub(crate) ownership: Option<Arc<Ownership>>,
     pub(crate) limits: Arc<TenantLimits>,
-    pub(crate) tokens: Option<Arc<Tokens>>,
-    pub(crate) directory: Arc<Directory>,
+    pub(crate) tokens: Option<Arc<TokensFile>>,
+    pub(crate) directory: Arc<TenantDirectory>,
 }
 
 /// Builds the roles of this process. When it returns, the write-ahead logs of earlier runs have been replayed, and the roles can serve
@@ -53,9 +53,9 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
     limit_gauges::register(&limits, registry);
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
-    let tokens = tokens_file.map(|file| Tokens::open(file.as_ref()).map(Arc::new)).transpose()?;
-    let peers = Peers::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
-    let inquiries = RingInquiries::new(cluster.handle(), cluster.own_id().clone(), peers);
+    let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
+    let peers = PeerChannels::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
+    let inquiries = RingBroadcaster::new(cluster.ring_handle(), cluster.own_id().clone(), peers);
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
     let (store, fetching_symbols) = store::open(&deps, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
@@ -95,7 +95,7 @@ struct Deps<'a> {
     clock: &'a SharedClock,
     registry: &'a Registry,
     limits: Arc<dyn LimitsSource>,
-    inquiries: Arc<RingInquiries>,
+    inquiries: Arc<RingBroadcaster>,
 }
 
 impl Deps<'_> {
@@ -113,11 +113,11 @@ struct LocalRoles {
 
 impl LocalRoles {
     /// Returns the ingesters to which queries are sent. Outside a cluster, that is only the ingester of this process.
-    fn query_targets(&self, cluster: &Cluster) -> Arc<dyn QueryTargets> {
+    fn query_targets(&self, cluster: &Cluster) -> Arc<dyn IngestersForQueries> {
         match &self.ingester {
-            Some(ingester) if cluster.is_alone() => {
+            Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
-                Arc::new(SingleIngester(Member { name: cluster.own_id().to_string(), api }))
+                Arc::new(SingleIngester(ClusterMemberHandle { name: cluster.own_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -125,11 +125,11 @@ impl LocalRoles {
 
     /// Returns the ingesters that a delete request asks to write their in-memory rows to blocks. Outside a cluster, that is only the
     /// ingester of this process.
-    fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn AdminTargets> {
+    fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn IngestersForDeletes> {
         match &self.ingester {
-            Some(ingester) if cluster.is_alone() => {
+            Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
-                Arc::new(SingleIngester(Member { name: cluster.own_id().to_string(), api }))
+                Arc::new(SingleIngester(ClusterMemberHandle { name: cluster.own_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -138,10 +138,10 @@ impl LocalRoles {
 
 /// Builds the routes at which this process reports its view of the ring (the list of cluster members) to other processes and to operators.
 fn membership(deps: &Deps<'_>) -> Contribution {
-    let ring = deps.cluster.handle();
+    let ring = deps.cluster.ring_handle();
     Contribution {
-        operators: App::new().plain(flamelake_ring::routes(ring.clone())),
-        members: App::new().grpc(member_service(ring, Arc::clone(deps.clock))),
+        operators: PortRoutes::new().with_http_routes(flamelake_ring::ring_admin_routes(ring.clone())),
+        members: PortRoutes::new().with_grpc_service(member_service(ring, Arc::clone(deps.clock))),
         ..Contribution::default()
     }
 }

@@ -2,7 +2,7 @@
 //! serve as the audit trail.
 
 use flamelake_api::roles::inquiry::to_json;
-use flamelake_block::meta::{check_checksum, with_checksum};
+use flamelake_block::meta::{add_checksum_to_json, has_valid_checksum};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::{Bucket, StorageError};
 use futures::future::join_all;
@@ -46,7 +46,7 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
         read => read.map_err(to_status)?,
     };
     match serde_json::from_slice::<Change>(&bytes) {
-        _ if check_checksum(&bytes) != Some(true) => Err(damaged("is damaged")),
+        _ if has_valid_checksum(&bytes) != Some(true) => Err(damaged("is damaged")),
         Ok(change) if (change.format, change.version) == (FORMAT, version) => Ok(change),
         _ => Err(damaged("has a format that this release does not support")),
     }
@@ -95,7 +95,10 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
 /// Stores a change under its version number. Returns `false` if another writer has already used that number.
 pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
     change.format = FORMAT;
-    bucket.put_if_absent(&key(change.version), with_checksum(&to_json(change)).into()).await.map_err(to_status)?;
+    bucket
+        .put_if_absent(&key(change.version), add_checksum_to_json(&to_json(change)).into())
+        .await
+        .map_err(to_status)?;
     // Read the change back instead of trusting the put. If the response was lost, the retry reports that the key already exists.
     Ok(read(bucket, change.version).await?.id == change.id)
 }

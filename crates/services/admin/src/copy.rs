@@ -8,7 +8,7 @@ use flamelake_wire::admin::TenantState;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::{self, NewChanges};
-use crate::directory::Directory;
+use crate::directory::TenantDirectory;
 use crate::records::{Change, Records, TenantRecord};
 use crate::settings::TenantSettings;
 
@@ -17,7 +17,7 @@ pub(crate) const RESTORE_AUTHOR: &str = "flamelake admin restore";
 
 /// A copy of all tenants and tokens, as they were at one version of their stored list (the directory).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct DirectoryCopy {
+pub struct TenantDirectoryCopy {
     /// The number of the last change to the tenants and tokens that this copy includes. 0 if they have never been changed.
     version: u64,
     /// The random id of the last change that this copy includes.
@@ -27,7 +27,7 @@ pub struct DirectoryCopy {
     pub(crate) records: Records,
 }
 
-impl DirectoryCopy {
+impl TenantDirectoryCopy {
     /// Reads the tenants and tokens from a bucket. Fails with `DataLoss` if a stored change that is needed to rebuild them is missing or
     /// damaged.
     #[boxed]
@@ -39,25 +39,25 @@ impl DirectoryCopy {
         }
         let first_version = changes.first().map_or(0, |first| first.version);
         let id = changes.last().map(|last| last.id.clone()).unwrap_or_default();
-        let directory = Directory::without_server(bucket, &SystemClock::shared())?;
+        let directory = TenantDirectory::without_server(bucket, &SystemClock::shared())?;
         changes.into_iter().for_each(|change| directory.apply(&mut directory.state.write(), change));
         let Change { version, records, .. } = directory.snapshot();
         Ok(Self { version, id, first_version, records })
     }
 
     /// Returns a tenant's settings, or the defaults if the tenant has no record.
-    pub fn settings_of(&self, tenant: &TenantId) -> TenantSettings {
+    pub fn tenant_settings(&self, tenant: &TenantId) -> TenantSettings {
         TenantSettings(self.records.tenants.get(tenant.as_str()).cloned().unwrap_or_default())
     }
 
     /// Whether the tenant's data was erased after `settings`, an earlier copy of its record, was taken.
     pub fn was_erased_since(&self, tenant: &TenantId, settings: &TenantSettings) -> bool {
-        let now = self.settings_of(tenant);
-        now.is_erased() || now.life() != settings.life()
+        let now = self.tenant_settings(tenant);
+        now.is_erased() || now.life_number() != settings.life_number()
     }
 
     /// Whether any unrevoked token lists the tenant.
-    pub fn has_tokens_of(&self, tenant: &TenantId) -> bool {
+    pub fn has_tokens_for_tenant(&self, tenant: &TenantId) -> bool {
         let mut valid = self.records.tokens.values().flatten().filter(|token| token.revoked_at_ms.is_none());
         valid.any(|token| token.tenants.iter().any(|name| name == tenant.as_str()))
     }
@@ -73,13 +73,13 @@ impl DirectoryCopy {
     }
 
     /// Whether `key` is the object key of a change to the tenants and tokens that is newer than this copy.
-    pub fn is_later_change(&self, key: &str) -> bool {
+    pub fn is_key_of_later_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version > self.version)
     }
 
     /// Whether `key` is the object key of a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a
     /// newer change.
-    pub fn needs_change(&self, key: &str) -> bool {
+    pub fn is_key_of_needed_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version >= self.first_version)
     }
 
@@ -101,26 +101,26 @@ impl DirectoryCopy {
     /// Writes this copy's version number to the version marker, as a server does after a change. The marker is an object outside `admin/`
     /// that reveals the loss of that folder.
     #[boxed]
-    pub async fn write_version(&self, bucket: &Bucket) -> Result<(), StatusError> {
+    pub async fn write_version_marker(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
     }
 
     /// Replaces a tenant's record with a newer one.
-    pub fn set_tenant(&mut self, tenant: &TenantId, settings: &TenantSettings) {
-        if self.settings_of(tenant).life() != settings.life() {
+    pub fn set_tenant_settings(&mut self, tenant: &TenantId, settings: &TenantSettings) {
+        if self.tenant_settings(tenant).life_number() != settings.life_number() {
             // The name now belongs to a different customer, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
-        if settings.0 != self.settings_of(tenant).0 {
+        if settings.0 != self.tenant_settings(tenant).0 {
             self.records.tenants.insert(tenant.to_string(), settings.0.clone());
         }
     }
 
     /// Records that the tenant with this name and life number has been erased, unless that is already recorded. The life number counts the
     /// earlier tenants with the same name.
-    pub fn set_erased(&mut self, tenant: &TenantId, life: u64) {
-        let known = self.settings_of(tenant);
-        if known.life() < life || (known.life() == life && !known.is_erased()) {
+    pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life: u64) {
+        let known = self.tenant_settings(tenant);
+        if known.life_number() < life || (known.life_number() == life && !known.is_erased()) {
             self.drop_tokens_of(tenant);
             let record = TenantRecord { life, state: TenantState::Removed, ..TenantRecord::default() };
             self.records.tenants.insert(tenant.to_string(), record);
@@ -139,10 +139,10 @@ impl DirectoryCopy {
 
     /// Replaces the tenants and tokens in `bucket` with those of this copy. No server may be using the bucket.
     #[boxed]
-    pub async fn store(&self, bucket: &Bucket, clock: &SharedClock, action: &str) -> Result<(), StatusError> {
+    pub async fn write_to_bucket(&self, bucket: &Bucket, clock: &SharedClock, action: &str) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_records(self) {
-            return stored.write_version(bucket).await;
+            return stored.write_version_marker(bucket).await;
         }
         let change = Change {
             version: stored.version + 1,
@@ -150,7 +150,7 @@ impl DirectoryCopy {
             records: self.records.clone(),
             ..Change::default()
         };
-        let directory = Directory::without_server(bucket, clock)?;
+        let directory = TenantDirectory::without_server(bucket, clock)?;
         match directory.append(RESTORE_AUTHOR, action, change).await? {
             true => directory.write_version_marker().await,
             false => Err(StatusError::unavailable(

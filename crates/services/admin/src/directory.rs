@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    Gate, RequestRecord, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, hash_token,
+    AccessDirectory, RequestRecord, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, hash_token,
     list_possible_secrets,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
@@ -37,7 +37,7 @@ const MISPLACED_TOKEN: &str = "the request seems to send a token as the tenant o
 
 /// The tenants and tokens that operators manage through the API.
 #[derive(Debug)]
-pub struct Directory {
+pub struct TenantDirectory {
     pub(crate) bucket: Bucket,
     pub(crate) clock: SharedClock,
     pub(crate) limits: Arc<TenantLimits>,
@@ -105,7 +105,7 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
     parse().map_err(StatusError::invalid_argument)
 }
 
-impl Directory {
+impl TenantDirectory {
     /// Creates an empty list of tenants and tokens. It refuses all tenants until it has been loaded from the bucket. With
     /// `requires_creation`, it also refuses every tenant that an operator has not created.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
@@ -122,7 +122,7 @@ impl Directory {
     }
 
     /// Whether the tenant is active, so that background jobs may query its profiles and send the results.
-    pub fn is_active(&self, tenant: &TenantId) -> bool {
+    pub fn is_tenant_active(&self, tenant: &TenantId) -> bool {
         self.state_of(tenant) == Ok(TenantState::Active)
     }
 
@@ -174,7 +174,7 @@ impl Directory {
             None => {
                 changes.into_iter().for_each(|change| self.apply(&mut state, change));
                 state.version = state.version.max(Some(last_version));
-                self.limits.lives().mark_complete();
+                self.limits.lives().mark_initial_load_done();
             }
         }
         state.damage = damage;
@@ -195,7 +195,7 @@ impl Directory {
             .tenants
             .extract_if(.., |name, _| !records.tenants.contains_key(name))
             .take(if is_snapshot { usize::MAX } else { 0 });
-        gone.for_each(|(name, _)| self.limits.set_stored(&name, &TenantRecord::default().limits));
+        gone.for_each(|(name, _)| self.limits.set_api_limits(&name, &TenantRecord::default().limits));
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
@@ -206,8 +206,10 @@ impl Directory {
                 // Release 0.2.0 drops the field `life` (the number of earlier tenants with this name) when it rewrites a record. Recover
                 // the number from the records of those erased tenants.
                 record.life = record.life.max(state.records.find_unused_life(&name));
-                self.limits.lives().set(&tenant, record.life + u64::from(record.state == TenantState::Removed));
-                self.limits.set_stored(&name, &record.limits);
+                self.limits
+                    .lives()
+                    .set_life_number(&tenant, record.life + u64::from(record.state == TenantState::Removed));
+                self.limits.set_api_limits(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);
         }
@@ -334,7 +336,7 @@ fn draft(
     Ok(Some(Change { version: state.version.unwrap_or(0) + 1, is_snapshot, records, ..Change::default() }))
 }
 
-impl Gate for Directory {
+impl AccessDirectory for TenantDirectory {
     fn find_token(&self, sha256: &str) -> Option<StoredToken> {
         let state = self.state.read();
         if let Err(error) = state.check() {

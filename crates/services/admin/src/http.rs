@@ -8,7 +8,7 @@ use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::{AdminCaller, HttpError, OwnTenants, Tenancy};
+use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, Tenancy};
 use flamelake_wire::admin::{
     AdminChange, AdminParameters, ChangeList, CreatedToken, PutParameters, Repair, RevokeParameters, SenderList,
     Tenant, TenantList, TenantState, Token, TokenList, UsageReport,
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::changes;
 use crate::members::MemberRequest;
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::tenants::PutMode;
 use crate::tokens::Caller;
 use crate::usage::{Grouping, Month, ReportAudience};
@@ -29,10 +29,10 @@ use crate::usage::{Grouping, Month, ReportAudience};
 const BODY_BYTES_MAX: usize = 256 << 10;
 const CHANGES_PER_PAGE: u64 = 50;
 
-type Service = State<Arc<Admin>>;
+type Service = State<Arc<AdminService>>;
 type Answer<T> = Result<Json<T>, HttpError>;
 
-impl Admin {
+impl AdminService {
     /// Returns the admin API's routes for operators. The callback `ring` returns the current list of cluster members.
     pub fn operator_routes(self: &Arc<Self>, ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(ring()).await);
@@ -74,7 +74,7 @@ fn parse_tenant(name: &str) -> Result<TenantId, StatusError> {
 }
 
 /// Parses the name of an existing tenant. Unknown names are refused, so that a typo does not create a tenant.
-async fn find_tenant(admin: &Admin, name: &str) -> Result<TenantId, StatusError> {
+async fn find_tenant(admin: &AdminService, name: &str) -> Result<TenantId, StatusError> {
     let tenant = parse_tenant(name)?;
     if admin.deps.directory.find_tenant(&tenant).is_none() {
         admin.deps.directory.refresh().await?;
@@ -146,7 +146,7 @@ async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer<Valu
 
 async fn list_tokens(
     State(admin): Service,
-    Extension(own): Extension<OwnTenants>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<AdminParameters>,
 ) -> Answer<TokenList> {
     Ok(Json(TokenList { tokens: admin.list_tokens(&own, params.tenant.as_deref()).await? }))
@@ -156,7 +156,7 @@ async fn create_token(
     State(admin): Service,
     Path(name): Path<String>,
     Extension(by): Extension<AdminCaller>,
-    Extension(own): Extension<OwnTenants>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<PutParameters>,
     body: Bytes,
 ) -> Answer<CreatedToken> {
@@ -168,7 +168,7 @@ async fn revoke_token(
     State(admin): Service,
     Path(name): Path<String>,
     Extension(by): Extension<AdminCaller>,
-    Extension(own): Extension<OwnTenants>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<RevokeParameters>,
 ) -> Answer<Token> {
     let caller = Caller { actor: &by.0, tenants: &own };
@@ -187,7 +187,7 @@ async fn usage(State(admin): Service, Query(params): Query<AdminParameters>) -> 
 
 /// Builds the usage report of a month. An entry `None` in `tenants` selects all tenants.
 async fn report(
-    admin: &Admin,
+    admin: &AdminService,
     tenants: Vec<Option<&TenantId>>,
     reader: ReportAudience,
     params: &AdminParameters,

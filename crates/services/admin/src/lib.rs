@@ -1,6 +1,6 @@
 //! The admin API: tenants with their limits and tokens, usage, and the removal of a tenant (docs/design/admin.md).
 //!
-//! The [`Directory`] is the list of tenants, limits and tokens. Every process keeps a copy of it up to date and serves the routes. The
+//! The [`TenantDirectory`] is the list of tenants, limits and tokens. Every process keeps a copy of it up to date and serves the routes. The
 //! compactor that owns a tenant counts its usage and erases it, in the background.
 //!
 //! A *life* is one use of a tenant's name. It ends when the tenant is erased, and a *receipt* records that. A *meter* counts work in the
@@ -26,14 +26,14 @@ mod copy;
 mod rewind;
 mod restore;
 
-pub use copy::DirectoryCopy;
-pub use directory::Directory;
+pub use copy::TenantDirectoryCopy;
+pub use directory::TenantDirectory;
 pub use records::RestoreOrigin;
-pub use restore::{RestoreAdmission, TargetDirectory};
-pub use rewind::DirectoryRewind;
-pub use service::{Admin, AdminDeps};
+pub use restore::{RestoreAdmissionRequest, RestoreTargetDirectory};
+pub use rewind::TenantDirectoryRollback;
+pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;
-pub use usage::RestoreCredit;
+pub use usage::RestoredProfilesRecorder;
 
 #[cfg(test)]
 mod tests;

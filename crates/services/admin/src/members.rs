@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{InquiryHandler, Topic, from_json, to_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, from_json, to_json};
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::changes::to_status;
 use crate::directory::State;
 use crate::records::{Change, Records};
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::visits::AccessTracker;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub(crate) enum MemberRequest {
 }
 
 #[async_trait]
-impl InquiryHandler for Admin {
+impl BroadcastHandler for AdminService {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
         Ok(match from_json(request)? {
@@ -67,15 +67,26 @@ impl InquiryHandler for Admin {
 
 const DIRECTORY_RUNBOOK: &str = "storage.md#flamelakedirectoryunreadable";
 
-impl Admin {
+impl AdminService {
     /// Sends a request to all members, and returns the successful responses.
     pub(crate) async fn query_members<A: DeserializeOwned>(&self, request: MemberRequest) -> Vec<A> {
-        self.deps.members.ask(Topic::Admin, &request).await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
+        self.deps
+            .members
+            .broadcast(BroadcastTopic::Admin, &request)
+            .await
+            .into_iter()
+            .filter_map(|(_, answer)| answer.ok())
+            .collect()
     }
 
     /// Sends a request to all healthy members, and fails if any of them returns an error.
     pub(crate) async fn require_of_members(&self, request: MemberRequest) -> Result<(), StatusError> {
-        self.deps.members.ask(Topic::Admin, &request).await.into_iter().try_for_each(|(_, answer)| answer)
+        self.deps
+            .members
+            .broadcast(BroadcastTopic::Admin, &request)
+            .await
+            .into_iter()
+            .try_for_each(|(_, answer)| answer)
     }
 
     /// Reloads the tenants and tokens from the bucket. If that fails, requests them from other cluster members.
@@ -96,7 +107,7 @@ impl Admin {
             .flatten()
         {
             directory.apply(&mut directory.state.write(), snapshot);
-            directory.limits.lives().mark_complete();
+            directory.limits.lives().mark_initial_load_done();
         }
     }
 
@@ -124,7 +135,7 @@ impl Admin {
     ) -> Result<(), StatusError> {
         // Refuse the change while a member runs a release without the admin API. That member would apply the default retention, and accept
         // requests of suspended tenants.
-        let answers = self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await;
+        let answers = self.deps.members.broadcast::<Health>(BroadcastTopic::Admin, &MemberRequest::Health).await;
         if let Some((member, _)) = answers
             .iter()
             .find(|(_, answer)| answer.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
@@ -163,14 +174,15 @@ impl Admin {
                 "cannot erase the tenant {tenant} yet: this cluster member still has rows of that tenant in memory, or has not seen its removal"
             )));
         }
-        self.deps.catalog.forget(tenant);
+        self.deps.catalog.forget_tenant(tenant);
         Ok(())
     }
 
     /// Returns the size of each tenant's blocks, as far as compactors know it. With `only_limited`, tenants without a size limit are left
     /// out.
     pub(crate) async fn read_stored_bytes(&self, only_limited: bool) -> BTreeMap<String, u64> {
-        let answers = self.deps.members.ask::<BTreeMap<String, u64>>(Topic::StoredBytes, &only_limited).await;
+        let answers =
+            self.deps.members.broadcast::<BTreeMap<String, u64>>(BroadcastTopic::StoredBytes, &only_limited).await;
         answers.into_iter().flat_map(|(_, sizes)| sizes.unwrap_or_default()).collect()
     }
 
@@ -187,8 +199,9 @@ impl Admin {
     /// Adds each member's self-reported health to the ring's report.
     pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
-        let mut answers =
-            BTreeMap::from_iter(self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await);
+        let mut answers = BTreeMap::from_iter(
+            self.deps.members.broadcast::<Health>(BroadcastTopic::Admin, &MemberRequest::Health).await,
+        );
         let unwell = |problem: String| Health {
             problem,
             runbook: "members.md#flamelakememberunhealthy".to_owned(),

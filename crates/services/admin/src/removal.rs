@@ -11,7 +11,7 @@ use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
 use crate::members::MemberRequest;
 use crate::records::{Records, TenantRecord, TokenRecord};
-use crate::service::Admin;
+use crate::service::AdminService;
 
 const BY: &str = "the server";
 /// The top-level folders that have a subfolder per tenant.
@@ -31,7 +31,7 @@ fn despite_damage(tenant: &TenantId, counted: Result<(), StatusError>) -> Result
     }
 }
 
-impl Admin {
+impl AdminService {
     fn is_due(&self, record: &TenantRecord) -> bool {
         let has_waited = record.removal.as_ref().is_some_and(|removal| removal.erase_at_ms <= self.now_ms());
         record.state == TenantState::Erasing || (record.state == TenantState::Removing && has_waited)

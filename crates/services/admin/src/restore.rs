@@ -15,19 +15,19 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::admin::TenantState;
 
 use crate::copy::RESTORE_AUTHOR;
-use crate::directory::{ALL_TENANTS, Directory, State};
+use crate::directory::{ALL_TENANTS, State, TenantDirectory};
 use crate::records::{Records, RestoreOrigin, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
-use crate::usage::RestoreCredit;
+use crate::usage::RestoredProfilesRecorder;
 
 /// The time that a server is assumed to need at most to read the tenants and tokens from the bucket.
 const READING_TIME: Duration = Duration::from_secs(2);
 
 /// The tenants and tokens of the storage into which profiles are being restored.
 #[derive(Debug)]
-pub struct TargetDirectory {
-    directory: Arc<Directory>,
+pub struct RestoreTargetDirectory {
+    directory: Arc<TenantDirectory>,
     /// When the tenants and tokens were last changed, in Unix milliseconds. Servers must have read that change before restored blocks
     /// appear.
     changed_at_ms: AtomicI64,
@@ -35,7 +35,7 @@ pub struct TargetDirectory {
 
 /// A request to prepare a tenant for receiving the profiles of a backup snapshot.
 #[derive(Debug)]
-pub struct RestoreAdmission<'a> {
+pub struct RestoreAdmissionRequest<'a> {
     /// The tenant that receives the profiles.
     pub target: &'a TenantId,
     /// The target tenant's settings when the restore was planned. The request fails if the tenant's state has changed since, or if its name
@@ -55,11 +55,11 @@ pub struct RestoreAdmission<'a> {
     pub action: String,
 }
 
-impl TargetDirectory {
+impl RestoreTargetDirectory {
     /// Reads the tenants and tokens in `bucket`. Fails if they are damaged.
     #[boxed]
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {
-        let directory = Directory::without_server(bucket, clock)?;
+        let directory = TenantDirectory::without_server(bucket, clock)?;
         directory.refresh().await?;
         // An interrupted restore may have just made the last change, so servers must get time to read that change too.
         let changed_at_ms = AtomicI64::new(directory.state.read().changed_at_ms);
@@ -76,7 +76,10 @@ impl TargetDirectory {
     /// Creates the tenant that receives the restored profiles, if necessary, and records which tenant they come from. Returns the receiving
     /// tenant's new settings.
     #[boxed]
-    pub async fn admit(&self, admission: &RestoreAdmission<'_>) -> Result<TenantSettings, StatusError> {
+    pub async fn prepare_target_tenant(
+        &self,
+        admission: &RestoreAdmissionRequest<'_>,
+    ) -> Result<TenantSettings, StatusError> {
         let target = admission.target;
         if target.as_str() == ALL_TENANTS {
             return Err(StatusError::invalid_argument("* cannot be the name of a tenant: choose another with --as"));
@@ -96,7 +99,7 @@ impl TargetDirectory {
 
     /// Records that a restore is complete: the tenant `target` was verified to have all profiles of the tenant `source`.
     #[boxed]
-    pub async fn complete(&self, target: &TenantLife, source: &TenantLife) -> Result<(), StatusError> {
+    pub async fn mark_restore_complete(&self, target: &TenantLife, source: &TenantLife) -> Result<(), StatusError> {
         let decide = |state: &State| {
             let known = state.records.tenants.get(target.tenant.as_str()).filter(|record| record.life == target.number);
             let Some(mut record) = known.cloned() else { return Ok(Records::default()) };
@@ -110,19 +113,23 @@ impl TargetDirectory {
 
     /// Waits until all servers have had time to read the restored tenant's new settings, such as its retention. A server that cannot read
     /// them does no harm, because it then deletes no data.
-    pub async fn wait_for_servers(&self) {
+    pub async fn wait_for_servers_to_reload(&self) {
         let age_ms = self.directory.now_ms() - self.changed_at_ms.load(Ordering::Relaxed);
         let age = Duration::from_millis(age_ms.max(0) as u64);
         self.directory.clock.sleep((POLL_INTERVAL + READING_TIME).saturating_sub(age)).await;
     }
 
-    /// Returns a [`RestoreCredit`], which keeps restored profiles out of the target's bill.
-    pub fn new_restore_credit(&self, target: TenantLife, catalog: Arc<CatalogStore>) -> RestoreCredit {
-        RestoreCredit::new(Arc::clone(&self.directory), catalog, target)
+    /// Returns a [`RestoredProfilesRecorder`], which keeps restored profiles out of the target's bill.
+    pub fn new_restored_profiles_recorder(
+        &self,
+        target: TenantLife,
+        catalog: Arc<CatalogStore>,
+    ) -> RestoredProfilesRecorder {
+        RestoredProfilesRecorder::new(Arc::clone(&self.directory), catalog, target)
     }
 }
 
-impl RestoreAdmission<'_> {
+impl RestoreAdmissionRequest<'_> {
     /// Returns the new record of the tenant that receives the restored profiles. `known` is its current record, if it has one.
     fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
         let mut record = known.cloned().unwrap_or_default();

@@ -8,17 +8,17 @@ use std::collections::BTreeSet;
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::{Removal, TenantState};
 
-use crate::copy::DirectoryCopy;
+use crate::copy::TenantDirectoryCopy;
 use crate::records::{Records, TenantRecord, TokenRecord};
 use crate::token_keys::to_label;
 
 /// A request to roll the tenants and tokens back to their state in an earlier backup snapshot.
 #[derive(Clone, Copy, Debug)]
-pub struct DirectoryRewind<'a> {
+pub struct TenantDirectoryRollback<'a> {
     /// The tenants and tokens in the snapshot that is being restored.
-    pub then: &'a DirectoryCopy,
+    pub then: &'a TenantDirectoryCopy,
     /// The newest tenants and tokens that the backup has.
-    pub now: &'a DirectoryCopy,
+    pub now: &'a TenantDirectoryCopy,
     /// The tenants of the snapshot that is being restored. They are listed separately, because a tenant that a push created implicitly has
     /// no stored record.
     pub tenants: &'a BTreeSet<TenantId>,
@@ -28,9 +28,9 @@ pub struct DirectoryRewind<'a> {
     pub undone_tokens: &'a BTreeSet<String>,
 }
 
-impl DirectoryRewind<'_> {
+impl TenantDirectoryRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn apply(self) -> Result<(DirectoryCopy, Vec<String>), StatusError> {
+    pub fn build_restored_directory(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {
@@ -40,22 +40,22 @@ impl DirectoryRewind<'_> {
             } else {
                 // This is the final record of an erased tenant whose name was reused. Leave it out if the restore undoes that erasure.
                 // Otherwise the restored tenant would be numbered as its own successor.
-                let is_undone = self.is_undone(&tenant) && number >= self.then.settings_of(&tenant).life();
+                let is_undone = self.is_undone(&tenant) && number >= self.then.tenant_settings(&tenant).life_number();
                 (!is_undone).then(|| now.clone())
             };
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
         self.rewind_tokens(&mut records, &mut notes)?;
-        Ok((DirectoryCopy::from_records(records), notes))
+        Ok((TenantDirectoryCopy::from_records(records), notes))
     }
 
     fn is_undone(self, tenant: &TenantId) -> bool {
-        self.undone_tenants.contains(tenant) && !self.then.settings_of(tenant).is_erased()
+        self.undone_tenants.contains(tenant) && !self.then.tenant_settings(tenant).is_erased()
     }
 
     /// Returns the record that the tenant must have after the restore, or `None` if the snapshot's record stays unchanged.
     fn rewind_tenant(self, tenant: &TenantId, now: &TenantRecord, notes: &mut Vec<String>) -> Option<TenantRecord> {
-        let then = self.then.settings_of(tenant).0;
+        let then = self.then.tenant_settings(tenant).0;
         if self.is_undone(tenant) {
             if now.life != then.life || now.state.max(then.state) >= TenantState::Removing {
                 notes.push(format!("{tenant}: its removal is undone"));
@@ -144,7 +144,7 @@ impl DirectoryRewind<'_> {
     fn check_tenants_of(self, label: &str, token: &TokenRecord) -> Result<(), StatusError> {
         let stays = |tenant: TenantId| {
             self.undone_tenants.contains(&tenant)
-                || !self.now.was_erased_since(&tenant, &self.then.settings_of(&tenant))
+                || !self.now.was_erased_since(&tenant, &self.then.tenant_settings(&tenant))
         };
         if token.tenants.iter().all(|name| TenantId::parse(name).is_ok_and(stays)) {
             return Ok(());

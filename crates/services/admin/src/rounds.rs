@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::changes::to_status;
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::usage::Meters;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,10 +27,10 @@ const MARKER_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const TENANTS_AT_ONCE: usize = 4;
 
-impl Admin {
+impl AdminService {
     /// Reads the tenants and tokens from the bucket for the first time. If that times out, [`run`](Self::run) keeps trying.
     #[boxed]
-    pub async fn start(&self) {
+    pub async fn load_tenants_and_tokens(&self) {
         if self.with_timeout(self.deps.directory.refresh()).await.is_err() || self.deps.directory.version() == Some(0) {
             self.with_timeout(async {
                 self.copy_directory().await;
@@ -166,7 +166,10 @@ impl Admin {
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
         // If a retention is set through the admin API, the catalog must get a format that older releases refuse, because they would ignore
         // that retention. Release 0.2.0 skipped this step, so do it now.
-        self.record_outcome("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
+        self.record_outcome(
+            "directory",
+            self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),
+        );
         self.count_days(tenant, meters, end_day).await
     }
 

@@ -4,35 +4,35 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::AdminTargets;
-use flamelake_api::roles::inquiry::Inquiries;
-use flamelake_api::roles::meter::{DailyUsage, Meter};
-use flamelake_auth::Tokens;
+use flamelake_api::roles::IngestersForDeletes;
+use flamelake_api::roles::inquiry::Broadcaster;
+use flamelake_api::roles::meter::{DailyUsage, UsageMeter};
+use flamelake_auth::TokensFile;
 use flamelake_catalog::CatalogStore;
 use flamelake_model::{DAY_MS, TenantId};
 use flamelake_object_storage::Bucket;
 use prometheus::Registry;
 
-use crate::directory::Directory;
+use crate::directory::TenantDirectory;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// The cached sum of the usage counters that were saved for one day. The list has the key and modification time of each object in the sum.
 type MeterSum = (Vec<(String, i64)>, Arc<DailyUsage>);
 
-/// The dependencies of [`Admin`].
-pub struct AdminDeps {
+/// The dependencies of [`AdminService`].
+pub struct AdminServiceDeps {
     /// The tenants and tokens.
-    pub directory: Arc<Directory>,
+    pub directory: Arc<TenantDirectory>,
     /// The tokens from `auth.tokens-file`. `None` if the server does not require tokens.
-    pub token_file: Option<Arc<Tokens>>,
+    pub token_file: Option<Arc<TokensFile>>,
     /// The blocks of each tenant.
     pub catalog: Arc<CatalogStore>,
     /// The ingesters, which hold the rows that are not in blocks yet.
-    pub ingesters: Arc<dyn AdminTargets>,
+    pub ingesters: Arc<dyn IngestersForDeletes>,
     /// Sends requests to all processes of the cluster.
-    pub members: Arc<dyn Inquiries>,
+    pub members: Arc<dyn Broadcaster>,
     /// The usage counters of this process's roles.
-    pub meters: Vec<Arc<Meter>>,
+    pub meters: Vec<Arc<UsageMeter>>,
     /// Returns whether this process's compactor is responsible for a tenant. `None` if the process has no compactor.
     pub owns: Option<TenantPredicate>,
     /// Drops a tenant from this process's ingester. Returns `false` if it still has rows that are not in blocks.
@@ -53,8 +53,8 @@ flamelake_runtime::metrics! {
 }
 
 /// Serves the admin API.
-pub struct Admin {
-    pub(crate) deps: AdminDeps,
+pub struct AdminService {
+    pub(crate) deps: AdminServiceDeps,
     pub(crate) bucket: Bucket,
     pub(crate) metrics: Metrics,
     /// A random id of this process, which is part of the keys of its saved usage counters.
@@ -64,9 +64,9 @@ pub struct Admin {
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
 }
 
-impl Admin {
+impl AdminService {
     /// Creates the service. Call [`start`](Self::start) and then [`run`](Self::run) to begin its work.
-    pub fn new(deps: AdminDeps) -> Arc<Self> {
+    pub fn new(deps: AdminServiceDeps) -> Arc<Self> {
         let bucket = deps.directory.bucket.clone();
         let run_id = format!("{:032x}", deps.directory.clock.random());
         Arc::new(Self {
@@ -91,13 +91,13 @@ impl Admin {
     }
 }
 
-impl std::fmt::Debug for AdminDeps {
+impl std::fmt::Debug for AdminServiceDeps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("AdminDeps")
+        f.write_str("AdminServiceDeps")
     }
 }
 
-impl std::fmt::Debug for Admin {
+impl std::fmt::Debug for AdminService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Admin")
     }

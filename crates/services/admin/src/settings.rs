@@ -17,7 +17,7 @@ pub struct TenantSettings(pub(crate) TenantRecord);
 
 impl TenantSettings {
     /// The tenant's life number, which counts the earlier tenants that had the same name.
-    pub fn life(&self) -> u64 {
+    pub fn life_number(&self) -> u64 {
         self.0.life
     }
 
@@ -50,17 +50,17 @@ impl TenantSettings {
     /// retention.
     pub fn retention(&self) -> Option<Duration> {
         parse_duration(self.retention_text()?).filter(|period| !period.is_zero())?;
-        TenantLimits::RETENTIONS.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
+        TenantLimits::RETENTION_LIMIT_NAMES.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
     }
 
     /// Returns the record of a restore into this tenant from the source tenant `life` (a name with its life number), if there was such a
     /// restore.
-    pub fn find_origin(&self, life: &TenantLife) -> Option<&RestoreOrigin> {
+    pub fn find_restore_origin(&self, life: &TenantLife) -> Option<&RestoreOrigin> {
         self.0.origins.get(&life.to_string())
     }
 
     /// Lists the tenants whose profiles were restored into this tenant.
-    pub fn list_origins(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
+    pub fn list_restore_origins(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
         self.0.origins.iter().filter_map(|(life, origin)| Some((TenantLife::parse(life)?, origin)))
     }
 

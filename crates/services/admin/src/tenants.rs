@@ -12,7 +12,7 @@ use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
 use crate::members::MemberRequest;
 use crate::records::{Records, TenantRecord};
-use crate::service::Admin;
+use crate::service::AdminService;
 
 const TENANTS_MAX: usize = 100_000;
 const TITLE_BYTES_MAX: usize = 200;
@@ -35,7 +35,7 @@ fn refuse<T>(why: String) -> Result<T, StatusError> {
     Err(StatusError::new(ErrorCode::FailedPrecondition, why))
 }
 
-impl Admin {
+impl AdminService {
     /// Lists all tenants, or only one. The number of requests to the bucket does not grow with the number of tenants, except for the pages
     /// of one listing.
     pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantRow>, StatusError> {
@@ -123,7 +123,7 @@ impl Admin {
     }
 
     pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<Limit> {
-        let limits = self.deps.directory.limits.explain(tenant).into_iter();
+        let limits = self.deps.directory.limits.list_limits_with_sources(tenant).into_iter();
         limits.map(|(name, value, source)| Limit { name: name.to_owned(), value, source: source.to_owned() }).collect()
     }
 
@@ -180,8 +180,9 @@ impl Admin {
                 text,
             );
         }
-        let sets_retention = TenantLimits::RETENTIONS.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
-        if sets_retention && !self.deps.catalog.can_protect_retention() {
+        let sets_retention =
+            TenantLimits::RETENTION_LIMIT_NAMES.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
+        if sets_retention && !self.deps.catalog.can_upgrade_format_for_retention() {
             return refuse(
                 "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
             );
@@ -223,7 +224,10 @@ impl Admin {
         self.change_tenant(by, &action, tenant, &edit).await?;
         if sets_retention {
             // Only log a failure: the change is already stored, and the tenant's next commit or daily count repeats this step.
-            self.record_outcome("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
+            self.record_outcome(
+                "directory",
+                self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),
+            );
         }
         Ok(())
     }

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::{Gate as _, RequestRecord, Right};
+use flamelake_auth::{AccessDirectory as _, RequestRecord, Right};
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::admin::TenantState;
 
-use crate::directory::{Directory, State};
+use crate::directory::{State, TenantDirectory};
 use crate::records::{Records, TenantRecord};
 use crate::usage::Month;
 use crate::visits::AccessTracker;
 
-fn open(bucket: &Bucket) -> Arc<Directory> {
-    Directory::new(
+fn open(bucket: &Bucket) -> Arc<TenantDirectory> {
+    TenantDirectory::new(
         bucket.clone(),
         SystemClock::shared(),
         Arc::new(TenantLimits::open(Limits::default(), None).unwrap()),
@@ -25,7 +25,7 @@ fn open(bucket: &Bucket) -> Arc<Directory> {
 }
 
 /// Makes the retention one day longer, so that the final retention shows whether a change was lost.
-async fn add_a_day(directory: &Directory) {
+async fn add_a_day(directory: &TenantDirectory) {
     let decide = |state: &State| {
         let mut record = state.records.tenants.get("anonymous").cloned().unwrap_or_default();
         record.title.push('x');
@@ -35,14 +35,14 @@ async fn add_a_day(directory: &Directory) {
     directory.change("test", "add a day", &decide).await.unwrap();
 }
 
-fn days(directory: &Directory) -> u64 {
+fn days(directory: &TenantDirectory) -> u64 {
     directory.limits.for_tenant(&TenantId::anonymous()).retention_period.as_secs() / Duration::from_hours(24).as_secs()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn racing_operators_lose_no_change() {
     let bucket = Bucket::in_memory();
-    let operator = async |directory: Arc<Directory>| {
+    let operator = async |directory: Arc<TenantDirectory>| {
         for _ in 0..50 {
             add_a_day(&directory).await;
         }
@@ -92,9 +92,9 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
 async fn a_burst_of_changes_overwrites_the_version_marker_once() {
     let bucket = Bucket::in_memory();
     let clock = flamelake_testkit::FakeClock::at_unix_nanos(1 << 60);
-    let directory = Directory::new(
+    let directory = TenantDirectory::new(
         bucket.clone(),
-        clock.shared(),
+        clock.to_shared_clock(),
         Arc::new(TenantLimits::open(Limits::default(), None).unwrap()),
         false,
     );
@@ -121,7 +121,10 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     };
     for life in 0..11 {
         edit(|record| record.state = TenantState::Removed).await;
-        assert_eq!((running.life_of(&tenant).number, running.limits.lives().number(&tenant)), (life, life + 1));
+        assert_eq!(
+            (running.life_of(&tenant).number, running.limits.lives().current_life_number(&tenant)),
+            (life, life + 1)
+        );
         edit(TenantRecord::begin_next_life).await;
     }
     // Release 0.2.0 writes snapshots without the field `life`.

@@ -8,12 +8,12 @@ use futures::future::join_all;
 
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::members::MemberRequest;
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::visits::{LastTokenUses, merge_uses};
 
 pub(crate) const USES_FOLDER: &str = "admin/token-uses/";
 
-impl Admin {
+impl AdminService {
     pub(crate) async fn collect_uses(&self) -> Result<LastTokenUses, StatusError> {
         let saved = self.bucket.list(USES_FOLDER).await.map_err(to_status)?;
         let mut uses = self.read_uses(&saved).await?;

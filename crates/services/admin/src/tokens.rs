@@ -2,12 +2,12 @@
 
 use flamelake_auth::{FileToken, TokenAuthor, generate_token, hash_token};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::OwnTenants;
+use flamelake_rpc::ManageableTenants;
 use flamelake_wire::admin::{CreatedToken, ListedToken, Token, TokenRequest, TokenTimes};
 
 use crate::directory::{ALL_TENANTS, State, parse_grant};
 use crate::records::TokenRecord;
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::token_keys::{author_of, name_of};
 use crate::token_rules::{TokenCreation, find_token, may_manage, one_token, refuse_creation, to_sorted_list};
 use crate::visits::to_fingerprint;
@@ -19,10 +19,10 @@ const NAME_BYTES_MAX: usize = 200;
 pub(crate) struct Caller<'a> {
     /// The caller's name and network address, for the audit trail.
     pub(crate) actor: &'a str,
-    pub(crate) tenants: &'a OwnTenants,
+    pub(crate) tenants: &'a ManageableTenants,
 }
 
-impl Admin {
+impl AdminService {
     /// Creates a token. The response contains the secret only if this call has generated it. If the same token already exists, its expiry
     /// is updated, unless `keeps_expiry` is set.
     pub(crate) async fn create_token(
@@ -94,7 +94,7 @@ impl Admin {
     /// listed.
     pub(crate) async fn list_tokens(
         &self,
-        own: &OwnTenants,
+        own: &ManageableTenants,
         tenant: Option<&str>,
     ) -> Result<Vec<ListedToken>, StatusError> {
         let uses = self.collect_uses().await?;

@@ -7,16 +7,16 @@ const PAGE: u64 = 4096;
 
 /// The properties of a binary that determine where its code is loaded in a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Layout {
+pub struct BinaryLayout {
     /// True for `ET_EXEC` files, whose addresses are never relocated.
     pub is_fixed: bool,
     /// Loadable segments.
-    pub segments: Vec<Segment>,
+    pub segments: Vec<ElfSegment>,
 }
 
 /// A loadable segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Segment {
+pub struct ElfSegment {
     /// The segment's offset in the file.
     pub offset: u64,
     /// The segment's size in the file. It is 0 in a separate debug file.
@@ -29,7 +29,7 @@ pub struct Segment {
     pub is_executable: bool,
 }
 
-impl Layout {
+impl BinaryLayout {
     /// Whether the symbol table comes from a JavaScript source map, so that its addresses encode lines and columns of a script.
     pub(crate) fn is_from_source_map(&self) -> bool {
         self.is_fixed && self.segments.is_empty()
@@ -37,7 +37,7 @@ impl Layout {
 
     /// Whether the address is within an executable segment.
     pub(crate) fn contains_code(&self, address: u64) -> bool {
-        let holds = |segment: &Segment| address.wrapping_sub(segment.address) < segment.memory_bytes;
+        let holds = |segment: &ElfSegment| address.wrapping_sub(segment.address) < segment.memory_bytes;
         self.segments.iter().any(|segment| segment.is_executable && holds(segment))
     }
 
@@ -53,7 +53,7 @@ impl Layout {
         }
         let in_mapping = address.checked_sub(mapping.memory_start)?;
         let offset = in_mapping.checked_add(mapping.file_offset)?;
-        let holds = |segment: &&Segment| offset.wrapping_sub(segment.offset) < segment.file_bytes;
+        let holds = |segment: &&ElfSegment| offset.wrapping_sub(segment.offset) < segment.file_bytes;
         if let Some(segment) = self.segments.iter().find(holds) {
             return (offset - segment.offset).checked_add(segment.address);
         }
@@ -83,13 +83,13 @@ mod tests {
         }
     }
 
-    fn segment(offset: u64, file_bytes: u64, address: u64, is_executable: bool) -> Segment {
-        Segment { offset, file_bytes, address, memory_bytes: 0x1000, is_executable }
+    fn segment(offset: u64, file_bytes: u64, address: u64, is_executable: bool) -> ElfSegment {
+        ElfSegment { offset, file_bytes, address, memory_bytes: 0x1000, is_executable }
     }
 
     #[test]
     fn in_all_ways_that_files_are_mapped() {
-        let pie = Layout {
+        let pie = BinaryLayout {
             is_fixed: false,
             segments: vec![segment(0, 0x800, 0, false), segment(0x1000, 0x800, 0x2000, true)],
         };
@@ -104,12 +104,14 @@ mod tests {
         assert_eq!(at(0x6000_0000, &mapping(0x7f00_0000, 0x7f00_1000, 0x1000)), None, "below");
         assert_eq!(at(0x7f00_1000, &mapping(0x7f00_0000, 0x7f00_1000, 0x1000)), None, "beyond");
 
-        let debug_file =
-            Layout { is_fixed: false, segments: vec![segment(0, 0x800, 0, false), segment(0x40, 0, 0x2040, true)] };
+        let debug_file = BinaryLayout {
+            is_fixed: false,
+            segments: vec![segment(0, 0x800, 0, false), segment(0x40, 0, 0x2040, true)],
+        };
         let mapped = mapping(0x7f00_0000, 0x7f00_1000, 0x1000);
         assert_eq!(debug_file.address_in_file(0x7f00_0050, &mapped), Some(0x2050), "offsets are lost");
 
-        let fixed = Layout { is_fixed: true, segments: vec![segment(0, 0x800, 0x40_0000, true)] };
+        let fixed = BinaryLayout { is_fixed: true, segments: vec![segment(0, 0x800, 0x40_0000, true)] };
         assert_eq!(fixed.address_in_file(0x40_0010, &mapping(0x40_0000, 0x40_1000, 0)), Some(0x40_0010));
         assert_eq!(pie.address_in_file(u64::MAX, &mapping(1, 0, u64::MAX)), None, "no overflow");
     }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use addr2line::Context;
 use addr2line::gimli::{self, EndianSlice, RunTimeEndian};
 use bytes::Bytes;
-use flamelake_model::dwz::{SupplementLink, attached_supplement, supplement_id};
+use flamelake_model::dwz::{DwzSupplementLink, attached_supplement, supplement_id};
 use flamelake_rpc::RequestMemory;
 use hashbrown::{HashMap, HashSet};
 use object::{Object, ObjectKind, ObjectSection, ObjectSegment, ObjectSymbol, SegmentFlags, SymbolKind};
 
-use crate::address::{Layout, Segment};
-use crate::error::ConvertError;
+use crate::address::{BinaryLayout, ElfSegment};
+use crate::error::SymbolTableConversionError;
 use crate::store::{FileMetadata, StoredTable};
 use crate::table::{FrameView, TableWriter};
 
@@ -40,18 +40,18 @@ const EXECUTABLE: u32 = 1;
 
 /// A binary's symbol table, with the information needed to use it.
 #[derive(Debug)]
-pub struct Conversion {
+pub struct ConvertedSymbolTable {
     /// The contents of `symbols.parquet`.
     pub table: Vec<u8>,
     /// The number of rows in the table.
     pub rows: u64,
     /// Where the binary's code is loaded.
-    pub layout: Layout,
+    pub layout: BinaryLayout,
     /// The link to a supplementary debug file (from `dwz`) that the binary refers to, if that file was not supplied.
-    pub missing_supplement: Option<SupplementLink>,
+    pub missing_supplement: Option<DwzSupplementLink>,
 }
 
-impl Conversion {
+impl ConvertedSymbolTable {
     /// Returns the table's metadata and bytes for storage. The times are the start and end of the upload, in Unix milliseconds.
     pub(crate) fn into_stored(
         self,
@@ -76,17 +76,21 @@ impl Conversion {
 }
 
 /// The GNU build id of an ELF file, in lower-case hex.
-pub fn build_id_of(file: &[u8]) -> Result<Option<String>, ConvertError> {
+pub fn read_elf_build_id(file: &[u8]) -> Result<Option<String>, SymbolTableConversionError> {
     Ok(object::File::parse(file)?.build_id()?.map(hex::encode))
 }
 
 /// Builds the symbol table of an ELF file. Fails if the file has a build id other than `build_id`, which must be lower-case hex.
-pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<Conversion, ConvertError> {
+pub fn convert_elf_to_symbol_table(
+    file: &[u8],
+    build_id: &str,
+    unpacked_bytes_max: u64,
+) -> Result<ConvertedSymbolTable, SymbolTableConversionError> {
     let elf = object::File::parse(file)?;
     if let Some(found) = elf.build_id()? {
         let found = hex::encode(found);
         if found != build_id {
-            return Err(ConvertError::OtherBinary { claimed: build_id.to_owned(), found });
+            return Err(SymbolTableConversionError::OtherBinary { claimed: build_id.to_owned(), found });
         }
     }
     let layout = layout(&elf);
@@ -117,36 +121,36 @@ pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<C
     let writer = builder.finish()?;
     let rows = writer.rows();
     if rows == 0 {
-        return Err(ConvertError::NoSymbols);
+        return Err(SymbolTableConversionError::NoSymbols);
     }
-    Ok(Conversion { rows, table: writer.finish()?, layout, missing_supplement })
+    Ok(ConvertedSymbolTable { rows, table: writer.finish()?, layout, missing_supplement })
 }
 
 /// Returns an ELF file's link to its supplementary debug file, which `dwz` creates for debug information that several binaries share.
-pub(crate) fn supplement_link(file: &[u8]) -> Option<SupplementLink> {
+pub(crate) fn supplement_link(file: &[u8]) -> Option<DwzSupplementLink> {
     link_of(&object::File::parse(file).ok()?)
 }
 
-fn link_of(elf: &object::File<'_>) -> Option<SupplementLink> {
-    let mut link = SupplementLink::find(|name| elf.section_by_name(name)?.data().ok())?;
+fn link_of(elf: &object::File<'_>) -> Option<DwzSupplementLink> {
+    let mut link = DwzSupplementLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok())?;
     link.path.truncate(link.path.floor_char_boundary(PATH_BYTES_MAX));
     Some(link)
 }
 
 /// Parses a supplementary debug file. Returns `None` if its id differs from the link's, because it would then give wrong names.
-fn open_supplement<'a>(file: &'a [u8], link: &SupplementLink) -> Option<object::File<'a>> {
+fn open_supplement<'a>(file: &'a [u8], link: &DwzSupplementLink) -> Option<object::File<'a>> {
     let elf = object::File::parse(file).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
     (supplement_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)
 }
 
-fn layout(elf: &object::File<'_>) -> Layout {
+fn layout(elf: &object::File<'_>) -> BinaryLayout {
     let segment = |segment: object::Segment<'_, '_>| {
         let (offset, file_bytes) = segment.file_range();
         let is_executable = matches!(segment.flags(), SegmentFlags::Elf { p_flags, .. } if p_flags.0 & EXECUTABLE != 0);
-        Segment { offset, file_bytes, address: segment.address(), memory_bytes: segment.size(), is_executable }
+        ElfSegment { offset, file_bytes, address: segment.address(), memory_bytes: segment.size(), is_executable }
     };
-    Layout { is_fixed: elf.kind() == ObjectKind::Executable, segments: elf.segments().map(segment).collect() }
+    BinaryLayout { is_fixed: elf.kind() == ObjectKind::Executable, segments: elf.segments().map(segment).collect() }
 }
 
 /// Loads and decompresses the DWARF sections, and adds their size to `unpacked`. Fails if that total exceeds `unpacked_bytes_max`.
@@ -154,14 +158,14 @@ fn debug_sections<'a>(
     elf: &object::File<'a>,
     unpacked: &mut u64,
     unpacked_bytes_max: u64,
-) -> Result<gimli::DwarfSections<Cow<'a, [u8]>>, ConvertError> {
+) -> Result<gimli::DwarfSections<Cow<'a, [u8]>>, SymbolTableConversionError> {
     gimli::DwarfSections::load(|id| {
         let Some(section) = elf.section_by_name(id.name()) else { return Ok(Cow::Borrowed(&[][..])) };
         let data = section.compressed_data()?;
         *unpacked = unpacked.saturating_add(data.uncompressed_size);
         if *unpacked > unpacked_bytes_max {
             let what = "bytes of decompressed debug sections";
-            return Err(ConvertError::TooLarge { what, found: *unpacked, max: unpacked_bytes_max });
+            return Err(SymbolTableConversionError::TooLarge { what, found: *unpacked, max: unpacked_bytes_max });
         }
         if data.format != object::CompressionFormat::None {
             charge_memory(data.uncompressed_size)?;
@@ -170,8 +174,10 @@ fn debug_sections<'a>(
     })
 }
 
-fn charge_memory(bytes: u64) -> Result<(), ConvertError> {
-    RequestMemory::current().take(usize::try_from(bytes).unwrap_or(usize::MAX)).map_err(ConvertError::Memory)
+fn charge_memory(bytes: u64) -> Result<(), SymbolTableConversionError> {
+    RequestMemory::current()
+        .reserve_bytes(usize::try_from(bytes).unwrap_or(usize::MAX))
+        .map_err(SymbolTableConversionError::Memory)
 }
 
 /// Collects the addresses at which the function, the inlined calls or the source line may change.
@@ -179,13 +185,13 @@ struct Boundaries<'a> {
     addresses: Vec<u64>,
     /// The number of addresses for which memory has been reserved from the request's budget.
     charged: usize,
-    layout: &'a Layout,
+    layout: &'a BinaryLayout,
 }
 
 impl Boundaries<'_> {
     /// Adds both ends of a range. Ranges outside all executable segments are skipped, because they belong to functions that the linker has
     /// discarded.
-    fn range(&mut self, start: u64, end: u64) -> Result<(), ConvertError> {
+    fn range(&mut self, start: u64, end: u64) -> Result<(), SymbolTableConversionError> {
         if start < end && self.layout.contains_code(start) {
             self.addresses.extend([start, end]);
         }
@@ -199,14 +205,18 @@ impl Boundaries<'_> {
             let found = self.addresses.len();
             if found > BOUNDARIES_MAX / 2 {
                 let what = "address intervals in the debug information";
-                return Err(ConvertError::TooLarge { what, found: found as u64, max: BOUNDARIES_MAX as u64 / 2 });
+                return Err(SymbolTableConversionError::TooLarge {
+                    what,
+                    found: found as u64,
+                    max: BOUNDARIES_MAX as u64 / 2,
+                });
             }
         }
         Ok(())
     }
 
     /// Adds the boundaries of functions, inlined calls and line program rows. Unreadable entries are skipped.
-    fn add_units(&mut self, dwarf: &gimli::Dwarf<Reader<'_>>) -> Result<(), ConvertError> {
+    fn add_units(&mut self, dwarf: &gimli::Dwarf<Reader<'_>>) -> Result<(), SymbolTableConversionError> {
         let mut units = dwarf.units();
         while let Ok(Some(header)) = units.next() {
             let Ok(unit) = dwarf.unit(header) else { continue };
@@ -225,7 +235,7 @@ impl Boundaries<'_> {
         Ok(())
     }
 
-    fn add_lines(&mut self, unit: &gimli::Unit<Reader<'_>>) -> Result<(), ConvertError> {
+    fn add_lines(&mut self, unit: &gimli::Unit<Reader<'_>>) -> Result<(), SymbolTableConversionError> {
         let Some(program) = unit.line_program.clone() else { return Ok(()) };
         let mut rows = program.rows();
         let mut last = None;
@@ -251,7 +261,7 @@ impl Boundaries<'_> {
 struct Symbols<'a>(Vec<(u64, u64, &'a str)>);
 
 impl<'a> Symbols<'a> {
-    fn of(elf: &object::File<'a>, layout: &Layout) -> Self {
+    fn of(elf: &object::File<'a>, layout: &BinaryLayout) -> Self {
         let mut functions: Vec<(u64, u64, &str)> = elf
             .symbols()
             .chain(elf.dynamic_symbols())
@@ -347,7 +357,7 @@ fn intern(files: &mut HashSet<Rc<str>>, name: &str) -> Rc<str> {
 }
 
 impl TableBuilder<'_> {
-    fn interval(&mut self, start: u64, end: u64) -> Result<(), ConvertError> {
+    fn interval(&mut self, start: u64, end: u64) -> Result<(), SymbolTableConversionError> {
         let frames = self.frames(start);
         if let Some(open) = &mut self.open
             && open.end == start
@@ -399,18 +409,18 @@ impl TableBuilder<'_> {
         out
     }
 
-    fn close(&mut self) -> Result<(), ConvertError> {
+    fn close(&mut self) -> Result<(), SymbolTableConversionError> {
         let Some(open) = self.open.take() else { return Ok(()) };
         self.writer.add_interval(open.start, open.end, open.frames.iter().map(Frame::view))?;
         if self.writer.bytes() > TABLE_BYTES_MAX {
             let what = "bytes of the symbol table";
             let found = self.writer.bytes() as u64;
-            return Err(ConvertError::TooLarge { what, found, max: TABLE_BYTES_MAX as u64 });
+            return Err(SymbolTableConversionError::TooLarge { what, found, max: TABLE_BYTES_MAX as u64 });
         }
         Ok(())
     }
 
-    fn finish(mut self) -> Result<TableWriter, ConvertError> {
+    fn finish(mut self) -> Result<TableWriter, SymbolTableConversionError> {
         self.close()?;
         Ok(self.writer)
     }

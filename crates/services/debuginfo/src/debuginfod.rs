@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
-use crate::convert::{convert, supplement_link};
-use crate::error::ConvertError;
+use crate::convert::{convert_elf_to_symbol_table, supplement_link};
+use crate::error::SymbolTableConversionError;
 use crate::known::TableListingCache;
 use crate::metrics::Metrics;
 use crate::store::{FileMetadata, Store};
@@ -55,7 +55,7 @@ impl FetchQueue {
 
 /// The debuginfod client. It does nothing until you call [`run`](Self::run).
 #[derive(Debug)]
-pub struct Debuginfod {
+pub struct DebuginfodClient {
     http: reqwest::Client,
     config: SymbolizerConfig,
     store: Store,
@@ -81,7 +81,7 @@ enum FetchError {
     #[error("the task that converts the file to a symbol table failed: {0}")]
     Thread(String),
     #[error(transparent)]
-    Convert(#[from] ConvertError),
+    Convert(#[from] SymbolTableConversionError),
     #[error(transparent)]
     Store(#[from] flamelake_model::StatusError),
 }
@@ -101,7 +101,7 @@ fn url_of(server: &str, id: &BuildId, artefact: &str) -> String {
     format!("{}/buildid/{id}/{artefact}", server.trim_end_matches('/'))
 }
 
-impl Debuginfod {
+impl DebuginfodClient {
     pub(crate) fn new(
         config: SymbolizerConfig,
         store: Store,
@@ -196,7 +196,7 @@ impl Debuginfod {
         let max = self.config.unpacked_bytes_max();
         let claimed = id.clone();
         let file_bytes = file.len() as u64;
-        let work = move || convert(&file, claimed.as_str(), max);
+        let work = move || convert_elf_to_symbol_table(&file, claimed.as_str(), max);
         let converted = flamelake_runtime::spawn_blocking(work).await;
         let converted = converted.map_err(|error| FetchError::Thread(error.to_string()))??;
         let finished_at_ms = self.clock.unix_nanos() / 1_000_000;

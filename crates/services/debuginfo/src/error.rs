@@ -4,7 +4,7 @@ use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 
 /// Why a binary cannot be converted to a symbol table.
 #[derive(Debug, thiserror::Error)]
-pub enum ConvertError {
+pub enum SymbolTableConversionError {
     /// The file is not a valid ELF file.
     #[error("not a readable ELF file: {0}")]
     Elf(#[from] object::Error),
@@ -47,7 +47,7 @@ pub enum ConvertError {
     Arrow(#[from] arrow_schema::ArrowError),
 }
 
-impl HasErrorCode for ConvertError {
+impl HasErrorCode for SymbolTableConversionError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Elf(_) | Self::OtherBinary { .. } | Self::NoSymbols | Self::SourceMap(_) => {

@@ -10,16 +10,16 @@ use flamelake_rpc::{HttpError, Tenancy};
 use futures::StreamExt as _;
 use http::{HeaderMap, StatusCode};
 
-use crate::Uploads;
+use crate::DebugInfoUploads;
 
 /// How much of a rejected body is read and discarded, so that the client can receive the error.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
 /// The header has the same name as in the IETF draft on resumable uploads.
 const OFFSET: &str = "upload-offset";
 
-impl Uploads {
+impl DebugInfoUploads {
     /// The routes on the public port.
-    pub fn http(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
         let route = post(receive).head(offset);
         Router::new()
             .route("/debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}", route)
@@ -28,7 +28,7 @@ impl Uploads {
 }
 
 async fn receive(
-    State((uploads, tenancy)): State<(Uploads, Tenancy)>,
+    State((uploads, tenancy)): State<(DebugInfoUploads, Tenancy)>,
     Path(id): Path<String>,
     headers: HeaderMap,
     body: Body,
@@ -43,7 +43,7 @@ async fn receive(
             .ok_or_else(|| StatusError::invalid_argument("the header Upload-Offset must be a number of bytes"))?,
     };
     let mut body = body.into_data_stream();
-    let received = uploads.receive(tenants.single()?, &id, offset, &mut body).await;
+    let received = uploads.receive(tenants.single_for_write()?, &id, offset, &mut body).await;
     if received.is_err() {
         // Drain the body. Otherwise a client that is still sending would see a broken connection instead of the error.
         let mut rest = DISCARDED_BYTES_MAX;
@@ -55,12 +55,12 @@ async fn receive(
 }
 
 async fn offset(
-    State((uploads, tenancy)): State<(Uploads, Tenancy)>,
+    State((uploads, tenancy)): State<(DebugInfoUploads, Tenancy)>,
     Path(id): Path<String>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let bytes = uploads.offset(tenants.single()?, &id).await.map_err(to_http_error)?;
+    let bytes = uploads.offset(tenants.single_for_write()?, &id).await.map_err(to_http_error)?;
     Ok((StatusCode::OK, [(OFFSET, bytes.to_string())]).into_response())
 }
 

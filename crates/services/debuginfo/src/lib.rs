@@ -22,12 +22,12 @@ mod upload;
 mod uses;
 
 pub use config::SymbolizerConfig;
-pub use convert::build_id_of;
-pub use debuginfod::Debuginfod;
+pub use convert::read_elf_build_id;
+pub use debuginfod::DebuginfodClient;
 pub use names::QuerySymbolTables;
 pub use source::SymbolisedSource;
 pub use symboliser::{Symboliser, SymboliserDeps};
-pub use upload::Uploads;
+pub use upload::DebugInfoUploads;
 
 #[doc(hidden)]
-pub use convert::{Conversion, convert};
+pub use convert::{ConvertedSymbolTable, convert_elf_to_symbol_table};

@@ -43,7 +43,7 @@ impl QuerySymbolTables {
 
     /// Returns a cache key for the current symbol tables of these build ids, which are given as in pprof mappings. Returns `None` if none
     /// of them has a table.
-    pub async fn version_of(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
+    pub async fn tables_cache_key(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
         Ok(self.find_tables(build_ids).await?.version())
     }
 

@@ -7,8 +7,10 @@
 use std::sync::Arc;
 
 use flamelake_query_engine::CacheValue;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
-use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId, unnamed_frame};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
+use flamelake_symbols::{
+    FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId, name_unsymbolised_frame,
+};
 use hashbrown::HashMap;
 
 use crate::table::FrameView;
@@ -26,7 +28,7 @@ pub(crate) struct Overlay {
 /// The function names that symbol tables provide for the stacks of one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct NameLayer {
-    id: TableId,
+    id: SymbolTableId,
     /// The first id of the functions that were resolved from symbol tables. It is higher than all function ids that the stored locations
     /// use.
     first_function: u32,
@@ -84,7 +86,7 @@ pub(crate) struct NewLocation {
 impl Default for NameLayer {
     fn default() -> Self {
         Self {
-            id: TableId::default(),
+            id: SymbolTableId::default(),
             first_function: 0,
             functions: Vec::new(),
             function_ids: HashMap::new(),
@@ -192,7 +194,7 @@ impl NameLayer {
             self.stack_nodes.push(node);
             self.is_unnamed.push(self.is_unnamed[parent] && !has_function);
             if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
-                pause().await;
+                yield_to_other_tasks().await;
             }
         }
         self.stack_nodes.shrink_to_fit();
@@ -206,7 +208,7 @@ impl NameLayer {
             .extend(base.location(at.location).lines.iter().map(|line| self.intern(base.function(line.function).name)));
         let has_function = !names.is_empty();
         if !has_function {
-            names.push(self.intern(&unnamed_frame(base.mapping(at.mapping).filename, at.address)));
+            names.push(self.intern(&name_unsymbolised_frame(base.mapping(at.mapping).filename, at.address)));
         }
         let start = self.path_names.len() as u32;
         self.path_names.extend(names.into_iter().rev());
@@ -250,7 +252,7 @@ impl NameLayer {
 }
 
 impl SymbolSource for Overlay {
-    fn table_id(&self) -> Option<TableId> {
+    fn table_id(&self) -> Option<SymbolTableId> {
         Some(self.layer.id)
     }
 

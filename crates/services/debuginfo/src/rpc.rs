@@ -3,7 +3,7 @@
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_rpc::{Idempotent, RpcRouter};
 
-use crate::Uploads;
+use crate::DebugInfoUploads;
 
 const MESSAGE_BYTES_MAX: usize = 5 << 20;
 
@@ -13,34 +13,45 @@ macro_rules! method {
     };
 }
 
-impl Uploads {
+impl DebugInfoUploads {
     /// The methods on the public port.
-    pub fn rpc(&self) -> RpcRouter {
+    pub fn rpc_routes(&self) -> RpcRouter {
         let should = self.clone();
         let finished = self.clone();
         let list = self.clone();
         let delete = self.clone();
-        let router = RpcRouter::new()
-            .unary(method!("ShouldInitiateUpload"), Idempotent::No, move |context, request| {
-                let uploads = should.clone();
-                async move { uploads.should_initiate(context.tenants.exactly_one("debug information")?, request).await }
-            })
-            .unary(method!("UploadFinished"), Idempotent::No, move |context, request: v1::UploadFinishedRequest| {
-                let uploads = finished.clone();
-                async move {
-                    uploads.finish(context.tenants.exactly_one("debug information")?, &request.gnu_build_id).await
-                }
-            })
-            .unary(method!("ListDebuginfo"), Idempotent::Yes, move |context, _: v1::ListDebuginfoRequest| {
-                let uploads = list.clone();
-                async move { uploads.list(context.tenants.exactly_one("debug information")?).await }
-            })
-            .unary(method!("DeleteDebuginfo"), Idempotent::No, move |context, request: v1::DeleteDebuginfoRequest| {
-                let uploads = delete.clone();
-                async move {
-                    uploads.delete(context.tenants.exactly_one("debug information")?, &request.gnu_build_id).await
-                }
-            });
+        let router =
+            RpcRouter::new()
+                .unary(method!("ShouldInitiateUpload"), Idempotent::No, move |context, request| {
+                    let uploads = should.clone();
+                    async move {
+                        uploads.should_initiate(context.tenants.single_for_read("debug information")?, request).await
+                    }
+                })
+                .unary(method!("UploadFinished"), Idempotent::No, move |context, request: v1::UploadFinishedRequest| {
+                    let uploads = finished.clone();
+                    async move {
+                        uploads
+                            .finish(context.tenants.single_for_read("debug information")?, &request.gnu_build_id)
+                            .await
+                    }
+                })
+                .unary(method!("ListDebuginfo"), Idempotent::Yes, move |context, _: v1::ListDebuginfoRequest| {
+                    let uploads = list.clone();
+                    async move { uploads.list(context.tenants.single_for_read("debug information")?).await }
+                })
+                .unary(
+                    method!("DeleteDebuginfo"),
+                    Idempotent::No,
+                    move |context, request: v1::DeleteDebuginfoRequest| {
+                        let uploads = delete.clone();
+                        async move {
+                            uploads
+                                .delete(context.tenants.single_for_read("debug information")?, &request.gnu_build_id)
+                                .await
+                        }
+                    },
+                );
         [
             method!("ShouldInitiateUpload"),
             method!("UploadFinished"),

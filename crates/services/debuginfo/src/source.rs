@@ -10,7 +10,7 @@ use flamelake_query_engine::{
     BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, QueryCache, SourceError, for_each_function,
 };
 use flamelake_symbols::SymbolDetail;
-use flamelake_symbols::{SymbolSource, unnamed_frame};
+use flamelake_symbols::{SymbolSource, name_unsymbolised_frame};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
@@ -117,7 +117,7 @@ async fn resolve(
     for (at, in_file) in locations.iter().zip(addresses) {
         if !layer.is_resolved(*at) {
             let address = if in_file == u64::MAX { at.address } else { in_file };
-            let name = unnamed_frame(base.mapping(at.mapping).filename, address);
+            let name = name_unsymbolised_frame(base.mapping(at.mapping).filename, address);
             layer.add_frame(*at, FrameView { function: &name, system_name: &name, filename: "", line: 0 });
         }
     }

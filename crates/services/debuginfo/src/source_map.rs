@@ -17,10 +17,10 @@ use percent_encoding::percent_decode_str;
 
 use self::declarations::Declaration;
 use self::parse::SourceMap;
-use crate::address::Layout;
+use crate::address::BinaryLayout;
 use crate::build_id::BuildId;
-use crate::convert::Conversion;
-use crate::error::ConvertError;
+use crate::convert::ConvertedSymbolTable;
+use crate::error::SymbolTableConversionError;
 use crate::symboliser::Symboliser;
 use crate::table::{FrameView, TableWriter};
 use crate::uses::UseOutcome;
@@ -55,15 +55,15 @@ fn without_mark(file: &[u8]) -> &[u8] {
 
 /// Converts a source map to a symbol table. An original name is recorded only for the first column of its token. Otherwise, looking up a
 /// function's start could return the name of the preceding token.
-pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
+pub(crate) fn convert(file: &[u8]) -> Result<ConvertedSymbolTable, SymbolTableConversionError> {
     if file.len() > MAP_BYTES_MAX {
-        return Err(ConvertError::TooLarge {
+        return Err(SymbolTableConversionError::TooLarge {
             what: "bytes of a source map",
             found: file.len() as u64,
             max: MAP_BYTES_MAX as u64,
         });
     }
-    RequestMemory::current().take(MEMORY_PER_BYTE * file.len()).map_err(ConvertError::Memory)?;
+    RequestMemory::current().reserve_bytes(MEMORY_PER_BYTE * file.len()).map_err(SymbolTableConversionError::Memory)?;
     let map = SourceMap::parse(without_mark(file))?;
     let mut writer = TableWriter::new()?;
     for (at, position) in map.positions.iter().enumerate() {
@@ -92,8 +92,8 @@ pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
             }
         }
     }
-    let layout = Layout { is_fixed: true, segments: Vec::new() };
-    Ok(Conversion { rows: writer.rows(), table: writer.finish()?, layout, missing_supplement: None })
+    let layout = BinaryLayout { is_fixed: true, segments: Vec::new() };
+    Ok(ConvertedSymbolTable { rows: writer.rows(), table: writer.finish()?, layout, missing_supplement: None })
 }
 
 /// Encodes a zero-based line and column as an address of the symbol table.

@@ -8,7 +8,7 @@ use flamelake_object_storage::{Bucket, StorageError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::address::Layout;
+use crate::address::BinaryLayout;
 use crate::build_id::BuildId;
 use crate::error::damaged;
 
@@ -62,7 +62,7 @@ pub(crate) struct StoredTable {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) missing_supplement: String,
     #[serde(flatten)]
-    pub(crate) layout: Layout,
+    pub(crate) layout: BinaryLayout,
 }
 
 /// The sizes and modification times of a symbol table's two objects, by which a listing reveals that the table has changed.

@@ -10,10 +10,10 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-use crate::address::Layout;
+use crate::address::BinaryLayout;
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
-use crate::debuginfod::{self, Debuginfod, FetchQueue};
+use crate::debuginfod::{self, DebuginfodClient, FetchQueue};
 use crate::known::{TableListingCache, TableVersion};
 use crate::metrics::Metrics;
 use crate::store::Store;
@@ -60,7 +60,7 @@ type TableKey = (TenantLife, BuildId, TableVersion);
 #[derive(Debug)]
 pub(crate) struct LoadedTable {
     key: TableKey,
-    pub(crate) layout: Layout,
+    pub(crate) layout: BinaryLayout,
     pub(crate) uses: UseRecorder,
     table: Table,
     groups: Mutex<HashMap<usize, Arc<RowGroup>>>,
@@ -87,7 +87,7 @@ impl LoadedTable {
 
 impl Symboliser {
     /// Creates a symboliser. Also returns a debuginfod client if any servers are configured.
-    pub fn new(config: &SymbolizerConfig, deps: SymboliserDeps) -> (Self, Option<Debuginfod>) {
+    pub fn new(config: &SymbolizerConfig, deps: SymboliserDeps) -> (Self, Option<DebuginfodClient>) {
         let bytes_max = config.cache_bytes_max.0;
         let weight = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
         let tables = moka::future::Cache::builder()
@@ -103,7 +103,7 @@ impl Symboliser {
             TableListingCache::new(store.clone(), Arc::clone(&clock), deps.lives.clone(), config.refresh_interval);
         let (fetch_queue, receiver) = debuginfod::fetch_queue(config).unzip();
         let client = receiver.map(|fetch_queue| {
-            Debuginfod::new(config.clone(), store.clone(), clock, known.clone(), metrics.clone(), fetch_queue)
+            DebuginfodClient::new(config.clone(), store.clone(), clock, known.clone(), metrics.clone(), fetch_queue)
         });
         let inner = Inner { store, known, lives: deps.lives, tables, metrics, fetch_queue };
         (Self { inner: Arc::new(inner) }, client)
@@ -122,7 +122,7 @@ impl Symboliser {
     }
 
     /// Drops the cached listings and symbol tables of a removed tenant.
-    pub async fn forget(&self, tenant: &TenantId) {
+    pub async fn evict_tenant(&self, tenant: &TenantId) {
         self.inner.known.invalidate(tenant);
         let keys = self.inner.tables.iter().map(|(key, _)| key);
         for key in Vec::from_iter(keys.filter(|key| key.0.tenant == *tenant)) {

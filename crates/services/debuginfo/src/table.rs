@@ -15,7 +15,7 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use parquet::file::statistics::Statistics;
 
-use crate::error::ConvertError;
+use crate::error::SymbolTableConversionError;
 
 /// The approximate number of rows per row group. All rows of one address range stay in the same group, so a group can be slightly larger.
 const GROUP_ROWS: usize = 65_536;
@@ -65,7 +65,7 @@ struct GroupBuilder {
 }
 
 impl TableWriter {
-    pub(crate) fn new() -> Result<Self, ConvertError> {
+    pub(crate) fn new() -> Result<Self, SymbolTableConversionError> {
         let schema = Arc::new(schema());
         let properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(3)?))
@@ -81,7 +81,7 @@ impl TableWriter {
         start: u64,
         end: u64,
         frames: impl Iterator<Item = FrameView<'a>>,
-    ) -> Result<(), ConvertError> {
+    ) -> Result<(), SymbolTableConversionError> {
         let group = &mut self.group;
         for (depth, frame) in frames.enumerate() {
             group.starts.append_value(start);
@@ -109,7 +109,7 @@ impl TableWriter {
         self.file.bytes_written()
     }
 
-    fn flush(&mut self) -> Result<(), ConvertError> {
+    fn flush(&mut self) -> Result<(), SymbolTableConversionError> {
         let mut group = std::mem::take(&mut self.group);
         let columns: Vec<ArrayRef> = vec![
             Arc::new(group.starts.finish()),
@@ -125,7 +125,7 @@ impl TableWriter {
     }
 
     /// Returns the complete Parquet file.
-    pub(crate) fn finish(mut self) -> Result<Vec<u8>, ConvertError> {
+    pub(crate) fn finish(mut self) -> Result<Vec<u8>, SymbolTableConversionError> {
         self.flush()?;
         Ok(self.file.into_inner()?)
     }

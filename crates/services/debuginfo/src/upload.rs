@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use flamelake_api::debuginfo::v1alpha1 as v1;
-use flamelake_model::source_map::content_id;
+use flamelake_model::source_map::source_map_content_hash;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::RequestMemory;
@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
-use crate::convert::convert;
+use crate::convert::convert_elf_to_symbol_table;
 use crate::source_map;
 use crate::store::{FileMetadata, PendingUpload, Store, StoredObjects, StoredTable};
 use crate::symboliser::Symboliser;
@@ -27,7 +27,7 @@ const TEXT_BYTES_MAX: usize = 4096;
 
 /// The service that accepts, lists and deletes debug information. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Uploads {
+pub struct DebugInfoUploads {
     config: SymbolizerConfig,
     pub(crate) store: Store,
     clock: SharedClock,
@@ -37,7 +37,7 @@ pub struct Uploads {
     conversions: Arc<Semaphore>,
 }
 
-impl Uploads {
+impl DebugInfoUploads {
     /// Creates the service, which stores uploads in `bucket`.
     pub fn new(config: SymbolizerConfig, bucket: Bucket, clock: SharedClock, symboliser: Option<Symboliser>) -> Self {
         let conversions = Arc::new(Semaphore::new(1));
@@ -190,9 +190,9 @@ impl Uploads {
     ) -> Result<(StoredTable, Bytes), StatusError> {
         let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
         let memory = RequestMemory::current();
-        memory.take(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
+        memory.reserve_bytes(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
         let file = self.store.read_file(tenant, id, listed).await?;
-        if upload.file.is_map_with_content_id() && content_id(&file) != upload.file.otel_file_id {
+        if upload.file.is_map_with_content_id() && source_map_content_hash(&file) != upload.file.otel_file_id {
             let why = "the source map is incomplete, or another map of this script was uploaded at the same time: upload it again";
             self.store.drop_upload(tenant, id, listed).await?;
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
@@ -202,9 +202,9 @@ impl Uploads {
         let claimed = id.clone();
         let to_table = move || match source_map::is_source_map(&file) {
             true => source_map::convert(&file),
-            false => convert(&file, claimed.as_str(), unpacked_bytes_max),
+            false => convert_elf_to_symbol_table(&file, claimed.as_str(), unpacked_bytes_max),
         };
-        let work = move || memory.within(to_table);
+        let work = move || memory.set_current_for_closure(to_table);
         let converted = flamelake_runtime::spawn_blocking(work).await;
         let converted = converted.map_err(|error| StatusError::internal(error.to_string()))?;
         let converted = match converted {

@@ -6,13 +6,13 @@ use std::cmp::Reverse;
 use flamelake_analysis::finding::{
     Checked, Finding, FindingKind, FindingList, FindingState, Release, ReleaseList, Verdict,
 };
-use flamelake_analysis::watch::{JUDGED_AFTER_MS, LeakCoverage, TimeSpan};
-use flamelake_api::roles::Urgency;
+use flamelake_analysis::watch::{DetectableLeaks, RELEASE_PASS_AGE_MIN_MS, TimeSpan};
+use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
 use crate::document::{FindingsDocument, StoredFinding, finding_id};
 use crate::reader::{is_watched, oldest_ms, select_service};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 const WEEK_MS: i64 = 7 * DAY_MS;
 
@@ -57,7 +57,7 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
     findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
 }
 
-impl Findings {
+impl FindingsService {
     /// Loads a tenant's findings and releases, with current prices. Leaves out expired entries, and services for which findings are
     /// disabled.
     async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
@@ -90,7 +90,7 @@ impl Findings {
         sort_by_urgency(&mut findings);
         let total = findings.len();
         findings.truncate(filter.limit);
-        Ok(FindingList { findings, total, checked, price_note: prices.assumption(), prices })
+        Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> Checked {
@@ -112,7 +112,7 @@ impl Findings {
         let coverages = || document.leak_coverage.values().copied();
         let leaks_ready_ms = || {
             coverages().filter_map(|coverage| match coverage {
-                LeakCoverage::TooEarly(ready_ms) => Some(ready_ms),
+                DetectableLeaks::TooEarly(ready_ms) => Some(ready_ms),
                 _ => None,
             })
         };
@@ -125,9 +125,9 @@ impl Findings {
             releases_judged: recent().filter(|it| matches!(it.verdict, Verdict::Pass | Verdict::Fail)).count(),
             releases_not_judged: recent().filter(|it| it.verdict == Verdict::NotJudged && !is_first(it)).count(),
             releases_too_early: pending().count(),
-            releases_ready_ms: pending().map(|release| newest_start_ms(release) + JUDGED_AFTER_MS).max(),
-            leaks_checked: coverages().filter(|coverage| *coverage >= LeakCoverage::Steep).count(),
-            leaks_only_steep: coverages().filter(|coverage| *coverage == LeakCoverage::Steep).count(),
+            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_PASS_AGE_MIN_MS).max(),
+            leaks_checked: coverages().filter(|coverage| *coverage >= DetectableLeaks::Steep).count(),
+            leaks_only_steep: coverages().filter(|coverage| *coverage == DetectableLeaks::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),
             leaks_ready_ms: leaks_ready_ms().max(),
             summary: String::new(),
@@ -156,7 +156,7 @@ impl Findings {
         if let Some(service) = service.filter(|_| releases.is_empty()) {
             releases.extend(self.explain_absence(tenant, service, version).await?);
         }
-        let note = self.prices(tenant).assumption();
+        let note = self.prices(tenant).describe_assumed_prices();
         for release in releases.iter_mut().filter(|_| version.is_some()) {
             let link = release.finding.as_ref().and_then(|finding| self.webhook.link_to(tenant, finding));
             release.markdown =
@@ -173,7 +173,7 @@ impl Findings {
         service: &str,
         version: Option<&str>,
     ) -> Result<Option<Release>, StatusError> {
-        let reader = self.reader(tenant, Urgency::Interactive);
+        let reader = self.reader(tenant, QueryPriority::Interactive);
         let release = |verdict, reason: &str| Release {
             service: service.to_owned(),
             version: version.unwrap_or_default().to_owned(),

@@ -7,13 +7,13 @@ use tracing::warn;
 
 use crate::document::{FindingsDocument, StoredFinding};
 use crate::reader::is_watched;
-use crate::service::Findings;
+use crate::service::FindingsService;
 use crate::webhook::{DeliveryFailure, Destination, WebhookFormat};
 
 /// One message to a chat has at most this many findings. The others follow after the next periodic check.
 const CHAT_FINDINGS_MAX: usize = 20;
 
-impl Findings {
+impl FindingsService {
     fn find_destination(&self, tenant: &TenantId) -> Option<Destination> {
         let found = self.webhook.choose(self.deps.limits.for_tenant(tenant).findings_webhook_url.expose());
         found

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
-use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS, LeakCoverage, RegressionOnset};
+use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_PASS_AGE_MIN_MS, RegressionOnset};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(crate) struct FindingsDocument {
     pub(crate) watched_ms: Option<i64>,
     pub(crate) census: Option<ServiceCounts>,
     /// For each service, which leaks its last check could have detected with the available profiles. The key is the [`service_key`].
-    pub(crate) leak_coverage: BTreeMap<String, LeakCoverage>,
+    pub(crate) leak_coverage: BTreeMap<String, DetectableLeaks>,
     pub(crate) findings: Vec<StoredFinding>,
     pub(crate) releases: Vec<StoredRelease>,
     /// The ids of the newest delete requests whose findings and releases have been removed from this document.
@@ -84,7 +84,7 @@ pub(crate) enum DocumentChange {
     Gone(String, i64),
     Judged(Box<StoredRelease>),
     /// The service with this [`service_key`] was checked for leaks.
-    LeaksChecked(String, LeakCoverage),
+    LeaksChecked(String, DetectableLeaks),
 }
 
 /// Returns the id of the finding of this kind about `subject`, such as a version or a function.
@@ -244,9 +244,9 @@ impl FindingsDocument {
         }
         // A finding or release is also derived from earlier profiles, with which it was compared. So extend its time range into the past.
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
-            selector.admits(label_name::SERVICE_NAME, service)
+            selector.may_match_label(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
-                && from_ms - HISTORY_MS - JUDGED_AFTER_MS <= range.end().0
+                && from_ms - REGRESSION_HISTORY_MS - RELEASE_PASS_AGE_MIN_MS <= range.end().0
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
@@ -257,9 +257,10 @@ impl FindingsDocument {
             // Drop a failed release together with its finding, because its reason contains the function name from that
             // finding.
             let has_lost_finding = release.verdict == Verdict::Fail
-                && selector.admits(label_name::SERVICE_NAME, &release.service)
+                && selector.may_match_label(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);
-            !has_lost_finding && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + JUDGED_AFTER_MS))
+            !has_lost_finding
+                && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + RELEASE_PASS_AGE_MIN_MS))
         });
         self.erased.push(delete_id.to_owned());
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));

@@ -8,20 +8,20 @@ use flamelake_analysis::moment::{TIME_EXAMPLES, parse_moment_ms};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, Tenancy, Tenants};
-use flamelake_wire::parameters::{FindingParameters, from_pairs};
+use flamelake_wire::parameters::{FindingParameters, parameters_from_pairs};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
 use crate::joined::{join_findings, join_releases};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
 
-type Routes = State<(Findings, Tenancy)>;
+type Routes = State<(FindingsService, Tenancy)>;
 
-impl Findings {
+impl FindingsService {
     /// The routes on the public port.
-    pub fn http(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
         Router::new()
             .route("/api/v1/findings", get(findings))
             .route("/api/v1/findings/refresh", post(refresh))
@@ -42,11 +42,11 @@ impl Request {
     fn new(tenancy: Tenancy, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
         let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
-        Ok(Self { tenants: tenancy.tenants(headers)?, params: from_pairs(&pairs) })
+        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
-        self.tenants.exactly_one("a change of findings")
+        self.tenants.single_for_read("a change of findings")
     }
 
     fn limit(&self) -> Result<usize, StatusError> {
@@ -165,7 +165,7 @@ async fn releases(
     // A CI job must not get the verdict on another tenant's release, so a request for one version of a service must name exactly one
     // tenant.
     if version.is_some() {
-        request.tenants.exactly_one("the verdict on a version")?;
+        request.tenants.single_for_read("the verdict on a version")?;
     }
     let mut lists = Vec::new();
     for tenant in &request.tenants {

@@ -10,8 +10,8 @@ mod advice;
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Scope};
-use flamelake_analysis::watch::{ProfileSelection, Subject, TimeSpan};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_analysis::watch::{MeasuredResource, ProfileSelection, TimeSpan};
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{HOUR_MS, Labels, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -72,7 +72,11 @@ impl Inspection<'_> {
 
     /// Reads the service's processes that have profiles of `subject`, such as CPU or memory. It reads the checked time range, extended into
     /// the past to at least `length_ms`.
-    async fn read_subject(&self, subject: Subject, length_ms: i64) -> Result<Option<ProfiledFleet>, StatusError> {
+    async fn read_subject(
+        &self,
+        subject: MeasuredResource,
+        length_ms: i64,
+    ) -> Result<Option<ProfiledFleet>, StatusError> {
         let span = TimeSpan::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
         self.reader.read_subject(&select_service(self.service), self.inventory, subject, span).await
     }
@@ -110,7 +114,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).chain(["team", "owner"]);
+    let names = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

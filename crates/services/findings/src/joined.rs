@@ -4,15 +4,15 @@ use flamelake_analysis::finding::{Checked, Finding, FindingList, FindingState, R
 use flamelake_model::{StatusError, TenantId};
 
 use crate::answers::{FindingFilter, sort_by_urgency};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 /// The number of findings and of releases in the overview of a service.
 const OVERVIEW_FINDINGS: usize = 20;
 const OVERVIEW_RELEASES: usize = 3;
 
-impl Findings {
+impl FindingsService {
     /// Returns the open findings and the newest releases of a service, for its overview.
-    pub async fn list_for_overview(
+    pub async fn list_for_service_overview(
         &self,
         tenants: &[TenantId],
         service: &str,

@@ -2,7 +2,7 @@
 //! waste. It stores the findings and posts them to a webhook (docs/design/findings.md).
 //!
 //! The rules are pure functions in `flamelake_analysis`. This crate does not depend on the querier: it reads profiles through
-//! [`ProfileReads`].
+//! [`ProfileQueryRunner`].
 
 mod config;
 mod error;
@@ -25,9 +25,9 @@ mod http;
 mod tests;
 
 #[cfg(doc)]
-use flamelake_api::roles::ProfileReads;
+use flamelake_api::roles::ProfileQueryRunner;
 
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
-pub use self::service::{Findings, FindingsDeps, Ownership};
+pub use self::service::{FindingsService, FindingsServiceDeps, TenantOwnershipCheck};
 pub use self::store::FindingStore;

@@ -4,20 +4,20 @@
 use std::time::Duration;
 
 use flamelake_analysis::watch::TimeSpan;
-use flamelake_api::roles::Urgency;
+use flamelake_api::roles::QueryPriority;
 use flamelake_model::{HOUR_MS, StatusError, TenantId};
 use tracing::debug;
 
 use crate::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
 use crate::reader::{is_watched, select_service};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 /// Limits on the number of new services and on the time that one request spends on them. The periodic check covers the
 /// rest.
 const SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
-impl Findings {
+impl FindingsService {
     /// Checks new services for known waste, within a time limit. Errors are only logged, so that the stored findings
     /// can still be listed.
     pub(crate) async fn advise_new_services(&self, tenant: &TenantId, only: Option<&str>) {
@@ -28,7 +28,7 @@ impl Findings {
     }
 
     async fn advise(&self, tenant: &TenantId, only: Option<&str>) -> Result<(), StatusError> {
-        let reader = &self.reader(tenant, Urgency::Interactive);
+        let reader = &self.reader(tenant, QueryPriority::Interactive);
         if !reader.limits.findings_enabled {
             return Ok(());
         }

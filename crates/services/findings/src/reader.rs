@@ -5,21 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionTable;
-use flamelake_analysis::kind::supersedes;
-use flamelake_analysis::reading::{Reading, ReadingScope, Readings, Steps};
+use flamelake_analysis::kind::is_preferred_duplicate;
+use flamelake_analysis::reading::{Reading, ReadingQueryParams, Readings, TimeSteps};
 use flamelake_analysis::report::LineRow;
 use flamelake_analysis::watch::{
-    CELL_MS, Fleet, ProfileSelection, RequestSeries, StackReader, Subject, TimeSpan, name_environment,
+    MeasuredResource, ProfileSelection, RequestRateSeries, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS,
+    environment_name_from_labels,
 };
-use flamelake_api::roles::{ProfileReads, Urgency};
+use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
-use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{Granularity, Position, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
 use flamelake_model::tree::Tree;
-use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name};
+use flamelake_model::{
+    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_snapshot_type, label_name,
+};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
@@ -30,7 +33,7 @@ use crate::webhook::Webhook;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServiceInventory {
     /// The ids of the service's profile types that are checked for findings, grouped by what they measure.
-    pub(crate) types: BTreeMap<Subject, BTreeSet<String>>,
+    pub(crate) types: BTreeMap<MeasuredResource, BTreeSet<String>>,
     /// The name of the label that holds the service's version. It is the first of the tenant's configured version labels that the service
     /// has.
     pub(crate) version_label: Option<String>,
@@ -41,18 +44,18 @@ pub(crate) struct ServiceInventory {
 /// The processes of one service, with the values of their profiles of one profile type.
 #[derive(Clone, Debug)]
 pub(crate) struct ProfiledFleet {
-    pub(crate) subject: Subject,
+    pub(crate) subject: MeasuredResource,
     pub(crate) profile_type: ProfileType,
-    pub(crate) fleet: Fleet,
+    pub(crate) fleet: ServiceProcesses,
 }
 
 /// Reads the profiles of one tenant.
 #[derive(Clone)]
 pub(crate) struct ProfileReader {
-    pub(crate) querier: Arc<dyn ProfileReads>,
+    pub(crate) querier: Arc<dyn ProfileQueryRunner>,
     pub(crate) tenant: TenantId,
     pub(crate) limits: Arc<Limits>,
-    pub(crate) urgency: Urgency,
+    pub(crate) urgency: QueryPriority,
     pub(crate) now_ms: i64,
     pub(crate) prometheus: Option<Prometheus>,
     /// The webhook, whose HTTP client is also used for requests to Prometheus.
@@ -85,7 +88,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 impl ProfileReader {
     /// Queries the request rates of a service. Returns no series if no query is configured or the query fails, and the
     /// profiles are then judged without them.
-    pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestSeries> {
+    pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestRateSeries> {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
             (query, Some(source)) => source.count_requests(&self.webhook, &self.tenant, query, service, span).await,
@@ -120,7 +123,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES))
+            .chain(LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -149,7 +152,7 @@ impl ProfileReader {
         &self,
         selector: &Selector,
         inventory: &ServiceInventory,
-        subject: Subject,
+        subject: MeasuredResource,
         span: TimeSpan,
     ) -> Result<Option<ProfiledFleet>, StatusError> {
         let mut best: Option<(&String, i64, ProfiledFleet)> = None;
@@ -158,7 +161,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=CELL_MS => supersedes(id, other),
+                ..=USAGE_INTERVAL_MS => is_preferred_duplicate(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
@@ -174,24 +177,24 @@ impl ProfileReader {
         selector: &Selector,
         version_labels: &[String],
         span: TimeSpan,
-    ) -> Result<Fleet, StatusError> {
+    ) -> Result<ServiceProcesses, StatusError> {
         let selector = selector.clone();
         let version_labels = version_labels.to_vec();
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
-            return Ok(Fleet::new(selector, Vec::new(), &[]));
+            return Ok(ServiceProcesses::new(selector, Vec::new(), &[]));
         };
-        let steps = Steps::new(selection.range, Some(CELL_MS));
+        let steps = TimeSteps::new(selection.range, Some(USAGE_INTERVAL_MS));
         let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
-            self.querier.read_pushes(&self.tenant, selection, CELL_MS, self.urgency).await?;
+            self.querier.read_pushes(&self.tenant, selection, USAGE_INTERVAL_MS, self.urgency).await?;
         run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
-            let are_states = coverage.has_states || is_state(&profile_type.to_string());
+            let are_states = coverage.has_states || is_snapshot_type(&profile_type.to_string());
             let readings = Readings::new(
                 vec![coverage],
-                ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels },
+                ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels },
             );
-            let mut fleet = Fleet::from_readings(selector, &readings, are_states, &version_labels);
+            let mut fleet = ServiceProcesses::from_readings(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
             fleet
         })
@@ -223,13 +226,13 @@ impl ProfileReader {
         focus: &str,
     ) -> Result<Vec<LineRow>, StatusError> {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else { return Ok(Vec::new()) };
-        let stacks = StackFilter { granularity: Granularity::Position, ..StackFilter::parse(focus)? };
+        let stacks = StackFilter { granularity: FrameGranularity::Position, ..StackFilter::parse(focus)? };
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
-        let functions = FunctionMatch::Regex(Position::regex_for_function(function)?);
+        let functions = FunctionSelector::Regex(FramePosition::regex_for_function(function)?);
         let result = self.read(PartialQuery::FunctionSums { selection, filter, functions }).await?;
         let mut table = FunctionTable::default();
         table.add(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
-        let (lines, _) = table.lines(function, &Reading::default());
+        let (lines, _) = table.list_line_costs(function, &Reading::default());
         Ok(lines)
     }
 
@@ -272,7 +275,7 @@ impl ProfileReader {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
             return Ok(BTreeMap::new());
         };
-        let functions = FunctionMatch::Names(functions.iter().cloned().collect());
+        let functions = FunctionSelector::Names(functions.iter().cloned().collect());
         let query = FunctionSeriesQuery {
             selection,
             filter: SampleFilter::default(),
@@ -281,12 +284,13 @@ impl ProfileReader {
             step_ms: 1,
         };
         let PartialResult::FunctionSeries(series) =
-            self.read(PartialQuery::FunctionSeries(query.in_steps(CELL_MS))).await?
+            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_INTERVAL_MS))).await?
         else {
             return Err(mismatch());
         };
         let sums = series.functions.into_iter().map(|series| {
-            let points = series.points.iter().map(|point| (point.timestamp.0.div_euclid(CELL_MS), point.total as f64));
+            let points =
+                series.points.iter().map(|point| (point.timestamp.0.div_euclid(USAGE_INTERVAL_MS), point.total as f64));
             (series.function, points.collect())
         });
         Ok(sums.collect())
@@ -296,7 +300,7 @@ impl ProfileReader {
 impl ServiceInventory {
     /// Whether the service has profiles of memory in use or of goroutines.
     pub(crate) fn can_show_leaks(&self) -> bool {
-        self.types.keys().any(|subject| !Subject::COSTS.contains(subject))
+        self.types.keys().any(|subject| !MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject))
     }
 
     fn new(sets: &[&Labels], version_labels: &[String]) -> Self {
@@ -304,13 +308,15 @@ impl ServiceInventory {
         let mut with_costs: Vec<&Labels> = Vec::new();
         for set in sets {
             let id = set.value_or_empty(label_name::PROFILE_TYPE);
-            let Some(subject) = Subject::from_profile_type(id) else { continue };
+            let Some(subject) = MeasuredResource::from_profile_type(id) else { continue };
             inventory.types.entry(subject).or_default().insert(id.to_owned());
-            with_costs.extend(Subject::COSTS.contains(&subject).then_some(*set));
+            with_costs.extend(MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(&subject).then_some(*set));
         }
         if let Some(name) = version_labels.iter().find(|name| sets.iter().any(|set| set.get(name).is_some())) {
-            inventory.rollouts =
-                with_costs.iter().filter_map(|set| Some((set.get(name)?.to_owned(), name_environment(set)))).collect();
+            inventory.rollouts = with_costs
+                .iter()
+                .filter_map(|set| Some((set.get(name)?.to_owned(), environment_name_from_labels(set))))
+                .collect();
             inventory.version_label = Some(name.clone());
         }
         inventory

@@ -1,8 +1,8 @@
 //! Queries the operator's Prometheus for the request rate of a service. An answer that may be incomplete is not used, because too few
 //! requests would make the code look slower per request.
 
-use flamelake_analysis::watch::{CELL_MS, RequestSeries, TimeSpan};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_analysis::watch::{RequestRateSeries, TimeSpan, USAGE_INTERVAL_MS};
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{Labels, TenantId};
 use flamelake_outgoing::read_at_most;
 use flamelake_runtime::format_error_chain;
@@ -63,10 +63,11 @@ impl Prometheus {
         query: &str,
         service: &str,
         span: TimeSpan,
-    ) -> Result<Vec<RequestSeries>, String> {
+    ) -> Result<Vec<RequestRateSeries>, String> {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/api/v1/query_range", url.path().trim_end_matches('/')));
-        let seconds = [span.from_ms, span.until_ms, CELL_MS].map(|ms| (ms / CELL_MS * CELL_MS / 1000).to_string());
+        let seconds = [span.from_ms, span.until_ms, USAGE_INTERVAL_MS]
+            .map(|ms| (ms / USAGE_INTERVAL_MS * USAGE_INTERVAL_MS / 1000).to_string());
         url.query_pairs_mut()
             .append_pair("query", &fill_in(query, service))
             .extend_pairs(["start", "end", "step"].iter().zip(seconds));
@@ -81,7 +82,7 @@ impl Prometheus {
     }
 }
 
-fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestSeries>, String> {
+fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestRateSeries>, String> {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let series = answer["data"]["result"].as_array().filter(|_| status.is_success() && answer["status"] == "success");
     match series.ok_or_else(|| format!("{status}: {}", answer["error"]))? {
@@ -107,13 +108,14 @@ fn fill_in(query: &str, service: &str) -> String {
     query.replace("$service", &service.chars().map(escape).collect::<String>())
 }
 
-fn to_series(series: &Value) -> RequestSeries {
-    let labels = Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES)
+fn to_series(series: &Value) -> RequestRateSeries {
+    let labels = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
     // A point's rate covers the time before its timestamp, so it belongs to the ten-minute interval that ends there.
-    let to_cell =
-        |point: &Value| Some(((point[0].as_f64()? * 1000.0) as i64 / CELL_MS - 1, point[1].as_str()?.parse().ok()?));
-    RequestSeries {
+    let to_cell = |point: &Value| {
+        Some(((point[0].as_f64()? * 1000.0) as i64 / USAGE_INTERVAL_MS - 1, point[1].as_str()?.parse().ok()?))
+    };
+    RequestRateSeries {
         labels: Labels::from_pairs(labels),
         cells: series["values"].as_array().into_iter().flatten().filter_map(to_cell).collect(),
     }

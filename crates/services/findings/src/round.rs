@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flamelake_analysis::finding::Verdict;
 use flamelake_analysis::watch::TimeSpan;
-use flamelake_api::roles::Urgency;
+use flamelake_api::roles::QueryPriority;
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
@@ -13,7 +13,7 @@ use tracing::warn;
 use crate::document::{DocumentChange, FindingsDocument, ServiceCounts, service_key};
 use crate::inspection::{Inspection, InspectionTrigger};
 use crate::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 /// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
@@ -26,7 +26,7 @@ const REFRESH_DAYS_MAX: i64 = 31;
 const STORE_EVERY: Duration = Duration::from_secs(20);
 
 /// Marks a tenant as being refreshed until it is dropped.
-struct RefreshGuard<'a>(&'a Findings, &'a TenantId);
+struct RefreshGuard<'a>(&'a FindingsService, &'a TenantId);
 
 impl Drop for RefreshGuard<'_> {
     fn drop(&mut self) {
@@ -34,10 +34,10 @@ impl Drop for RefreshGuard<'_> {
     }
 }
 
-impl Findings {
+impl FindingsService {
     /// Checks the tenant's profiles that are new since the last periodic check. Returns the updated findings and releases.
     pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
-        let reader = self.reader(tenant, Urgency::Background);
+        let reader = self.reader(tenant, QueryPriority::Background);
         let known = self.store.load(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
         let (from_ms, occasion) = known
@@ -73,12 +73,13 @@ impl Findings {
         service: Option<&str>,
         span: TimeSpan,
     ) -> Result<(), StatusError> {
-        let reader = self.reader(tenant, Urgency::Interactive);
+        let reader = self.reader(tenant, QueryPriority::Interactive);
         if !reader.limits.findings_enabled {
             let why = "findings are switched off for this tenant: set the limit findings.enabled to true";
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let span = span.within(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+        let span =
+            span.intersect_with(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
         if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
             return Err(StatusError::invalid_argument(format!(
                 "a refresh of findings can cover at most {REFRESH_DAYS_MAX} days: shorten the range"

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::money::Prices;
-use flamelake_api::roles::{ProfileReads, Urgency};
+use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -25,35 +25,35 @@ use crate::webhook::Webhook;
 
 /// Returns whether this process is currently responsible for a tenant. If two processes both are, work is duplicated,
 /// but no notification is sent twice.
-pub type Ownership = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
+pub type TenantOwnershipCheck = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
-/// The dependencies of [`Findings`].
+/// The dependencies of [`FindingsService`].
 #[derive(Clone)]
-pub struct FindingsDeps {
+pub struct FindingsServiceDeps {
     /// Runs the profile queries that the checks for findings need.
-    pub querier: Arc<dyn ProfileReads>,
+    pub querier: Arc<dyn ProfileQueryRunner>,
     /// The bucket that stores findings and releases.
     pub bucket: Bucket,
     /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
     pub limits: Arc<dyn LimitsSource>,
     /// Decides which tenants this process checks for findings.
-    pub owns: Ownership,
+    pub owns: TenantOwnershipCheck,
     /// The source of time.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
 }
 
-impl fmt::Debug for FindingsDeps {
+impl fmt::Debug for FindingsServiceDeps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FindingsDeps").finish_non_exhaustive()
+        f.debug_struct("FindingsServiceDeps").finish_non_exhaustive()
     }
 }
 
 /// The findings service: the HTTP routes for findings and releases, and the periodic checks that produce them. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Findings {
-    pub(crate) deps: FindingsDeps,
+pub struct FindingsService {
+    pub(crate) deps: FindingsServiceDeps,
     pub(crate) interval: Duration,
     pub(crate) store: FindingStore,
     pub(crate) metrics: Metrics,
@@ -63,9 +63,9 @@ pub struct Findings {
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
 }
 
-impl Findings {
+impl FindingsService {
     /// Creates the service. No periodic checks run until you call [`run`](Self::run).
-    pub fn new(config: &FindingsConfig, deps: FindingsDeps) -> Result<Self, FindingsConfigError> {
+    pub fn new(config: &FindingsConfig, deps: FindingsServiceDeps) -> Result<Self, FindingsConfigError> {
         Ok(Self {
             interval: config.interval,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
@@ -78,7 +78,7 @@ impl Findings {
     }
 
     /// Validates the configuration as [`new`](Self::new) would, without sending a request.
-    pub fn check(config: &FindingsConfig) -> Result<(), FindingsConfigError> {
+    pub fn validate_config(config: &FindingsConfig) -> Result<(), FindingsConfigError> {
         Prometheus::new(config)?;
         Webhook::new(config).map(drop)
     }
@@ -87,7 +87,7 @@ impl Findings {
         self.deps.clock.unix_nanos() / 1_000_000
     }
 
-    pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> ProfileReader {
+    pub(crate) fn reader(&self, tenant: &TenantId, urgency: QueryPriority) -> ProfileReader {
         let querier = Arc::clone(&self.deps.querier);
         let limits = self.deps.limits.for_tenant(tenant);
         let prometheus = self.prometheus.clone();

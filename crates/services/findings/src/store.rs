@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::DerivedData;
+use flamelake_api::roles::DerivedDataStore;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
 use flamelake_object_storage::{Bucket, NumberedDocument, StorageError};
@@ -30,7 +30,7 @@ impl FindingStore {
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
-        Ok(self.documents.newest(tenant).await?.map(|(_, document)| document).unwrap_or_default())
+        Ok(self.documents.read_newest(tenant).await?.map(|(_, document)| document).unwrap_or_default())
     }
 
     /// Applies a change to the newest version of the document, and retries if another writer was faster. Returns the
@@ -86,7 +86,7 @@ impl FindingStore {
 }
 
 #[async_trait]
-impl DerivedData for FindingStore {
+impl DerivedDataStore for FindingStore {
     async fn erase(
         &self,
         tenant: &TenantId,

@@ -11,14 +11,15 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedData as _, EmptyRangeQuery, GroupTotal, ProfileReads, Urgency, WindowQuery, WindowTotals,
+    DerivedDataStore as _, EmptyRangeQuery, GroupTotal, ProfileQueryRunner, QueryPriority, WindowQuery,
+    WindowTotalsReader,
 };
 use flamelake_config::{Limits, Secret};
-use flamelake_model::coverage::Coverage;
-use flamelake_model::process::SampleLabels;
+use flamelake_model::coverage::PushCoverage;
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::selector::Selector;
-use flamelake_model::{Answer, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{AnswerWithExclusions, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::FakeClock;
 use parking_lot::Mutex;
@@ -27,7 +28,7 @@ use serde_json::Value;
 
 use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
 use crate::watch::WatchState;
-use crate::{Findings, FindingsConfig, FindingsDeps};
+use crate::{FindingsConfig, FindingsService, FindingsServiceDeps};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 
@@ -39,9 +40,9 @@ struct EmptyQuerier {
 }
 
 #[async_trait]
-impl WindowTotals for EmptyQuerier {
-    async fn window_totals(&self, _: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError> {
-        Ok(Answer::default())
+impl WindowTotalsReader for EmptyQuerier {
+    async fn window_totals(&self, _: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError> {
+        Ok(AnswerWithExclusions::default())
     }
 
     async fn is_silent(&self, _: EmptyRangeQuery) -> bool {
@@ -50,8 +51,8 @@ impl WindowTotals for EmptyQuerier {
 }
 
 #[async_trait]
-impl ProfileReads for EmptyQuerier {
-    async fn read(&self, _: &TenantId, query: PartialQuery, _: Urgency) -> Result<PartialResult, StatusError> {
+impl ProfileQueryRunner for EmptyQuerier {
+    async fn read(&self, _: &TenantId, query: PartialQuery, _: QueryPriority) -> Result<PartialResult, StatusError> {
         self.queries.fetch_add(1, Ordering::Relaxed);
         Ok(PartialResult::empty(&query))
     }
@@ -61,9 +62,9 @@ impl ProfileReads for EmptyQuerier {
         _: &TenantId,
         _: Selection,
         cell_ms: i64,
-        _: Urgency,
-    ) -> Result<(Coverage, SampleLabels), StatusError> {
-        Ok((Coverage::new(cell_ms), SampleLabels::default()))
+        _: QueryPriority,
+    ) -> Result<(PushCoverage, SampleLabelNames), StatusError> {
+        Ok((PushCoverage::new(cell_ms), SampleLabelNames::default()))
     }
 }
 
@@ -81,20 +82,23 @@ impl World {
         Self { bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
     }
 
-    fn start(&self, webhook_url: &str, is_owner: bool) -> Findings {
-        let deps = FindingsDeps {
-            querier: Arc::clone(&self.querier) as Arc<dyn ProfileReads>,
+    fn start(&self, webhook_url: &str, is_owner: bool) -> FindingsService {
+        let deps = FindingsServiceDeps {
+            querier: Arc::clone(&self.querier) as Arc<dyn ProfileQueryRunner>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(Limits::default())),
             owns: Arc::new(move |_| is_owner),
-            clock: self.clock.shared(),
+            clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };
-        Findings::new(&FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() }, deps)
-            .unwrap()
+        FindingsService::new(
+            &FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() },
+            deps,
+        )
+        .unwrap()
     }
 
-    async fn store(&self, findings: &Findings, changes: &[DocumentChange]) -> FindingsDocument {
+    async fn store(&self, findings: &FindingsService, changes: &[DocumentChange]) -> FindingsDocument {
         let known = findings.store.load(&self.tenant).await.unwrap();
         findings.commit(&self.tenant, &known, changes, |_| ()).await.unwrap()
     }
@@ -266,7 +270,7 @@ async fn mistakes_are_named() {
             webhook_format: format.to_owned(),
             ..FindingsConfig::default()
         };
-        Findings::check(&config).unwrap_err().to_string()
+        FindingsService::validate_config(&config).unwrap_err().to_string()
     };
     assert_eq!(
         config("hooks.example/secret", ""),

@@ -16,7 +16,7 @@ use crate::document::FindingsDocument;
 use crate::metrics::OpenCounts;
 use crate::reader::{is_watched, oldest_ms};
 use crate::round::{DELAY_MS, LATE_MS};
-use crate::service::Findings;
+use crate::service::FindingsService;
 
 /// A tenant that has sent no profiles for an hour is checked for new ones only this often.
 const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
@@ -50,7 +50,7 @@ struct TenantWatchState {
     oldest_ms: Option<i64>,
 }
 
-impl Findings {
+impl FindingsService {
     /// Periodically checks the tenants that this process is responsible for, until `stop` is cancelled.
     #[boxed]
     pub async fn run(self, stop: CancellationToken) {
@@ -91,14 +91,14 @@ impl Findings {
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();
         let is_gone = |tenant: &TenantId, notes: &mut TenantWatchState| {
-            !owned.contains(tenant) || notes.life != lives.number(tenant)
+            !owned.contains(tenant) || notes.life != lives.current_life_number(tenant)
         };
         for (tenant, _) in agenda.tenants.extract_if(.., is_gone) {
             self.metrics.set_open(&tenant, OpenCounts::default());
         }
         for tenant in owned {
             let new = || TenantWatchState {
-                life: lives.number(&tenant),
+                life: lives.current_life_number(&tenant),
                 unwatched_ms: now_ms - DELAY_MS,
                 ..TenantWatchState::default()
             };

@@ -321,10 +321,10 @@ impl fmt::Display for Expr {
             Self::Number(number) => write!(f, "{}", crate::document::Value(*number)),
             Self::Text(text) => f.write_str(&quote(text)),
             Self::Instant(selector) => write!(f, "{selector}{}", selector.shift),
-            Self::Range(selector, range) => write!(f, "{selector}[{}]{}", DisplayDuration(*range), selector.shift),
+            Self::Range(selector, range) => write!(f, "{selector}[{}]{}", DurationMsDisplay(*range), selector.shift),
             Self::Subquery(subquery) => {
-                let step = subquery.step_ms.map(|step| DisplayDuration(step).to_string()).unwrap_or_default();
-                write!(f, "{}[{}:{step}]{}", subquery.expr, DisplayDuration(subquery.range_ms), subquery.shift)
+                let step = subquery.step_ms.map(|step| DurationMsDisplay(step).to_string()).unwrap_or_default();
+                write!(f, "{}[{}:{step}]{}", subquery.expr, DurationMsDisplay(subquery.range_ms), subquery.shift)
             }
             Self::Call(call) => write!(f, "{}({})", call.function.name, list(&call.arguments)),
             Self::Aggregate(aggregate) => {
@@ -379,7 +379,9 @@ impl fmt::Display for TimeModifiers {
         }
         match self.offset_ms {
             None => Ok(()),
-            Some(ms) => write!(f, " offset {}{}", if ms < 0 { "-" } else { "" }, DisplayDuration(ms.saturating_abs())),
+            Some(ms) => {
+                write!(f, " offset {}{}", if ms < 0 { "-" } else { "" }, DurationMsDisplay(ms.saturating_abs()))
+            }
         }
     }
 }
@@ -425,9 +427,9 @@ impl fmt::Display for Name<'_> {
 
 /// Formats a number of milliseconds as a duration such as `1h30m`.
 #[derive(Clone, Copy, Debug)]
-pub struct DisplayDuration(pub i64);
+pub struct DurationMsDisplay(pub i64);
 
-impl fmt::Display for DisplayDuration {
+impl fmt::Display for DurationMsDisplay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         let mut text = String::new();

@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 
 use flamelake_model::label_name;
 
-use crate::values::{RangeSeries, Series, Steps, Vector};
+use crate::values::{EvaluationTimes, RangeSeries, Series, Vector};
 
 /// Formats a number in Go's shortest notation, with an exponent if it is very large or very small.
 #[derive(Clone, Copy, Debug)]
@@ -13,13 +13,13 @@ pub(crate) struct Value(pub(crate) f64);
 
 /// Formats a number in Go's shortest notation without an exponent, as `count_values` does.
 #[derive(Clone, Copy, Debug)]
-pub struct PlainFloat(pub f64);
+pub struct FloatWithoutExponent(pub f64);
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let magnitude = self.0.abs();
         if !self.0.is_finite() || magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {
-            return PlainFloat(self.0).fmt(f);
+            return FloatWithoutExponent(self.0).fmt(f);
         }
         let text = format!("{:e}", self.0);
         let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
@@ -28,7 +28,7 @@ impl fmt::Display for Value {
     }
 }
 
-impl fmt::Display for PlainFloat {
+impl fmt::Display for FloatWithoutExponent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             f64::INFINITY => f.write_str("+Inf"),
@@ -52,13 +52,13 @@ impl fmt::Display for Time {
 }
 
 /// Encodes text as a JSON string.
-pub fn json_text(text: &str) -> String {
+pub fn to_json_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
 /// The `data` object of a response in the format of Prometheus' HTTP API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Document {
+pub struct PrometheusResponseData {
     /// The object as JSON text.
     pub data: String,
     /// True if there were more series than the requested limit.
@@ -73,20 +73,20 @@ pub(crate) enum QueryResult {
     Text(i64, String),
     Vector(i64, Vector),
     /// The vector result of a range query.
-    Matrix(Steps, Vector),
+    Matrix(EvaluationTimes, Vector),
     /// The scalar result of a range query, with one value per step.
-    Numbers(Steps, Vec<f64>),
+    Numbers(EvaluationTimes, Vec<f64>),
     /// The raw samples of a range vector.
     Samples(Vec<RangeSeries>),
 }
 
 impl QueryResult {
     /// Writes at most `limit` series.
-    pub(crate) fn document(&self, limit: usize) -> Document {
+    pub(crate) fn document(&self, limit: usize) -> PrometheusResponseData {
         let mut data = String::new();
         // Writing to a string cannot fail.
         let is_cut = self.write(&mut data, limit).unwrap_or_default();
-        Document { data, is_cut }
+        PrometheusResponseData { data, is_cut }
     }
 
     fn write(&self, out: &mut String, limit: usize) -> Result<bool, fmt::Error> {
@@ -96,7 +96,7 @@ impl QueryResult {
                 Ok(false)
             }
             Self::Text(at, text) => {
-                write!(out, r#"{{"resultType":"string","result":[{},{}]}}"#, Time(*at), json_text(text))?;
+                write!(out, r#"{{"resultType":"string","result":[{},{}]}}"#, Time(*at), to_json_string(text))?;
                 Ok(false)
             }
             Self::Vector(at, vector) => list(out, "vector", vector.series.iter(), limit, |out, series| {
@@ -120,7 +120,7 @@ impl QueryResult {
     }
 }
 
-fn present(series: &Series, steps: Steps) -> impl Iterator<Item = (i64, f64)> {
+fn present(series: &Series, steps: EvaluationTimes) -> impl Iterator<Item = (i64, f64)> {
     steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)))
 }
 
@@ -144,16 +144,16 @@ fn list<T>(
 
 /// Writes the field `"metric":{…}`.
 fn write_metric(out: &mut String, name: Option<&str>, labels: &flamelake_model::Labels) -> fmt::Result {
-    write!(out, r#""metric":{}"#, metric_json(name, labels))
+    write!(out, r#""metric":{}"#, labels_to_json(name, labels))
 }
 
 /// Encodes the name and labels as one JSON object with sorted keys.
-pub fn metric_json(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
+pub fn labels_to_json(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
     let mut pairs: Vec<(&str, &str)> = labels.iter().map(|label| (&*label.name, &*label.value)).collect();
     pairs.extend(name.map(|name| (label_name::NAME, name)));
     pairs.sort_unstable();
     let texts: Vec<String> =
-        pairs.into_iter().map(|(name, value)| format!("{}:{}", json_text(name), json_text(value))).collect();
+        pairs.into_iter().map(|(name, value)| format!("{}:{}", to_json_string(name), to_json_string(value))).collect();
     format!("{{{}}}", texts.join(","))
 }
 
@@ -187,7 +187,7 @@ mod tests {
         ] {
             assert_eq!(text(number), expected);
         }
-        assert_eq!(PlainFloat(1e21).to_string(), "1000000000000000000000");
+        assert_eq!(FloatWithoutExponent(1e21).to_string(), "1000000000000000000000");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, PointLayout, RangeSeries, Series, Steps, Value, Vector};
+use crate::values::{Budget, EvaluationTimes, RangeSeries, Series, Value, Vector, WindowPointRule};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(crate) enum SamplePart {
 
 impl Evaluator<'_> {
     /// Evaluates an expression that is not a range vector.
-    pub(crate) fn evaluate(&self, expr: &Expr, steps: Steps) -> Result<Value, StatusError> {
+    pub(crate) fn evaluate(&self, expr: &Expr, steps: EvaluationTimes) -> Result<Value, StatusError> {
         self.budget.check()?;
         match expr {
             Expr::Number(number) => Ok(Value::Scalar(vec![*number; steps.count])),
@@ -53,7 +53,7 @@ impl Evaluator<'_> {
         }
     }
 
-    pub(crate) fn vector(&self, expr: &Expr, steps: Steps) -> Result<Vector, StatusError> {
+    pub(crate) fn vector(&self, expr: &Expr, steps: EvaluationTimes) -> Result<Vector, StatusError> {
         match self.evaluate(expr, steps)? {
             Value::Vector(vector) => Ok(vector),
             _ => Err(StatusError::internal(
@@ -62,7 +62,7 @@ impl Evaluator<'_> {
         }
     }
 
-    pub(crate) fn scalar(&self, expr: &Expr, steps: Steps) -> Result<Vec<f64>, StatusError> {
+    pub(crate) fn scalar(&self, expr: &Expr, steps: EvaluationTimes) -> Result<Vec<f64>, StatusError> {
         match self.evaluate(expr, steps)? {
             Value::Scalar(values) => Ok(values),
             _ => Err(StatusError::internal(
@@ -75,7 +75,7 @@ impl Evaluator<'_> {
     pub(crate) fn newest(
         &self,
         selector: &VectorSelector,
-        steps: Steps,
+        steps: EvaluationTimes,
         newest: SamplePart,
     ) -> Result<Vector, StatusError> {
         let (Some(plan), Some(data)) = (self.plan.selectors.get(selector.id), self.data.selectors.get(selector.id))
@@ -166,12 +166,12 @@ impl Evaluator<'_> {
 }
 
 /// Converts a series with one value per evaluation time to a list of timestamped samples.
-fn points(series: &Series, steps: Steps) -> RangeSeries {
+fn points(series: &Series, steps: EvaluationTimes) -> RangeSeries {
     let points = steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)));
     RangeSeries {
         name: series.name.clone(),
         labels: series.labels.clone(),
         points: points.collect(),
-        layout: PointLayout::Samples,
+        layout: WindowPointRule::Samples,
     }
 }

@@ -20,12 +20,14 @@ mod trend;
 mod query;
 pub mod document;
 
-pub use ast::{DisplayDuration, Query};
-pub use parse::{SPAN_MS_MAX, parse, parse_duration, parse_selector};
-pub use plan::{KindRequirement, LOOKBACK_MS, LabelProjection, SampleUsage, ValueKind};
-pub use query::{QueryRequest, Sample, answer, samples};
-pub use source::{LoadRequest, SeriesSource};
-pub use values::{Point, PointLayout, Presence, RangeSeries, Steps, check_samples, execution_error};
+pub use ast::{DurationMsDisplay, Query};
+pub use parse::{TIME_MS_MAX, parse, parse_duration_ms, parse_selector};
+pub use plan::{DEFAULT_LOOKBACK_MS, LabelProjection, SampleUsage, ValueKind, ValueKindRequirement};
+pub use query::{InstantSample, QueryRequest, evaluate_instant_query, evaluate_to_json};
+pub use source::{SampleLoadRequest, SeriesSource};
+pub use values::{
+    EvaluationTimes, RangeSeries, SeriesExistence, TimedValue, WindowPointRule, check_sample_limit, execution_error,
+};
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,9 @@
 
 use flamelake_model::StatusError;
 
-use crate::values::{Budget, Point, PointLayout, Presence, RangeSeries, Series, Steps, Vector};
+use crate::values::{
+    Budget, EvaluationTimes, RangeSeries, Series, SeriesExistence, TimedValue, Vector, WindowPointRule,
+};
 
 /// A function that reduces the samples of a non-empty window to one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +42,7 @@ impl OverTime {
         matches!(self, Self::Sum | Self::Increase | Self::Rate)
     }
 
-    fn apply(self, points: &[Point], range_ms: i64) -> Option<f64> {
+    fn apply(self, points: &[TimedValue], range_ms: i64) -> Option<f64> {
         let last = points.last()?.1;
         let values = || points.iter().map(|(_, value)| *value);
         Some(match self {
@@ -63,20 +65,30 @@ impl OverTime {
 pub(crate) struct Windows {
     pub(crate) series: Vec<RangeSeries>,
     /// The end of the window for each evaluation time, or a single end that applies to all of them.
-    pub(crate) ends: Steps,
+    pub(crate) ends: EvaluationTimes,
     pub(crate) range_ms: i64,
 }
 
 impl Windows {
     /// Computes one value per series and window.
-    pub(crate) fn over_time(&self, what: OverTime, steps: Steps, budget: &Budget) -> Result<Vector, StatusError> {
+    pub(crate) fn over_time(
+        &self,
+        what: OverTime,
+        steps: EvaluationTimes,
+        budget: &Budget,
+    ) -> Result<Vector, StatusError> {
         let series = self.columns(steps, budget, |_, points| what.apply(points, self.range_ms))?;
         // `last_over_time` returns an actual sample, so it keeps the metric name. All other functions drop it.
         if what == OverTime::Last { Vector::new(series, budget) } else { Vector::without_names(series, budget) }
     }
 
     /// The quantile of each window. `quantiles` has one entry per step.
-    pub(crate) fn quantile(&self, quantiles: &[f64], steps: Steps, budget: &Budget) -> Result<Vector, StatusError> {
+    pub(crate) fn quantile(
+        &self,
+        quantiles: &[f64],
+        steps: EvaluationTimes,
+        budget: &Budget,
+    ) -> Result<Vector, StatusError> {
         let series = self.columns(steps, budget, |at, points| {
             let mut values: Vec<f64> = points.iter().map(|(_, value)| *value).collect();
             (!values.is_empty()).then(|| quantile(quantiles.get(at).copied().unwrap_or(f64::NAN), &mut values))
@@ -85,7 +97,7 @@ impl Windows {
     }
 
     /// For each step, whether any series has a sample in its window.
-    pub(crate) fn any(&self, steps: Steps, budget: &Budget) -> Result<Vec<bool>, StatusError> {
+    pub(crate) fn any(&self, steps: EvaluationTimes, budget: &Budget) -> Result<Vec<bool>, StatusError> {
         let mut any = vec![false; steps.count];
         for series in &self.columns(steps, budget, |_, points| points.last().map(|_| 1.0))? {
             any.iter_mut().zip(&series.values).for_each(|(any, value)| *any |= value.is_some());
@@ -96,7 +108,7 @@ impl Windows {
     /// The samples in the last window. An instant query has only that one.
     pub(crate) fn last(&self) -> Vec<RangeSeries> {
         let within = |series: &RangeSeries| {
-            let points = Window::over(series, self.range_ms).at(self.ends.last());
+            let points = Window::over(series, self.range_ms).at(self.ends.last_ms());
             RangeSeries { points: points.into(), ..series.clone() }
         };
         self.series.iter().map(within).filter(|series| !series.points.is_empty()).collect()
@@ -111,9 +123,9 @@ impl Windows {
     /// window.
     pub(crate) fn columns(
         &self,
-        steps: Steps,
+        steps: EvaluationTimes,
         budget: &Budget,
-        of: impl Fn(usize, &[Point]) -> Option<f64>,
+        of: impl Fn(usize, &[TimedValue]) -> Option<f64>,
     ) -> Result<Vec<Series>, StatusError> {
         let mut all = Vec::new();
         for series in &self.series {
@@ -139,29 +151,31 @@ impl Windows {
 
 /// A window that moves forward over the samples of a series.
 pub(crate) struct Window<'a> {
-    points: &'a [Point],
+    points: &'a [TimedValue],
     range_ms: i64,
-    presence: Option<&'a Presence>,
+    presence: Option<&'a SeriesExistence>,
     from: usize,
     to: usize,
 }
 
 impl<'a> Window<'a> {
-    fn new(points: &'a [Point], range_ms: i64) -> Self {
+    fn new(points: &'a [TimedValue], range_ms: i64) -> Self {
         Self { points, range_ms, presence: None, from: 0, to: 0 }
     }
 
     /// Creates a sliding window of `range_ms` over a series. The series' field `layout` determines which of its points belong to a window.
     pub(crate) fn over(series: &'a RangeSeries, range_ms: i64) -> Self {
         match &series.layout {
-            PointLayout::Samples => Self::new(&series.points, range_ms),
-            PointLayout::Filled(presence) => Self { presence: Some(presence), ..Self::new(&series.points, range_ms) },
-            PointLayout::WindowAmounts => Self::new(&series.points, 1),
+            WindowPointRule::Samples => Self::new(&series.points, range_ms),
+            WindowPointRule::Filled(presence) => {
+                Self { presence: Some(presence), ..Self::new(&series.points, range_ms) }
+            }
+            WindowPointRule::WindowAmounts => Self::new(&series.points, 1),
         }
     }
 
     /// The samples in `(end - range, end]`. `end` must not decrease from one call to the next.
-    pub(crate) fn at(&mut self, end: i64) -> &'a [Point] {
+    pub(crate) fn at(&mut self, end: i64) -> &'a [TimedValue] {
         let ahead = |from: usize, until: i64| {
             let rest = self.points.get(from..).unwrap_or_default();
             from + rest.iter().take_while(|(at, _)| *at <= until).count()
@@ -169,7 +183,7 @@ impl<'a> Window<'a> {
         let after = end.saturating_sub(self.range_ms);
         self.to = ahead(self.to, end);
         self.from = ahead(self.from, after);
-        if self.presence.is_some_and(|presence| !presence.covers(after, end)) {
+        if self.presence.is_some_and(|presence| !presence.exists_in_window(after, end)) {
             return &[];
         }
         self.points.get(self.from..self.to).unwrap_or_default()
@@ -253,15 +267,15 @@ mod tests {
 
     #[test]
     fn the_layout_decides_what_a_window_holds() {
-        let sums = |layout: PointLayout| {
+        let sums = |layout: WindowPointRule| {
             let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
             let series = RangeSeries { name: None, labels: Default::default(), points, layout };
             let mut window = Window::over(&series, 20);
             [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
         };
-        let filled = |unless| PointLayout::Filled(Presence { observed: [20].into(), unless });
-        assert_eq!(sums(PointLayout::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
-        assert_eq!(sums(PointLayout::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        let filled = |unless| WindowPointRule::Filled(SeriesExistence { observed: [20].into(), unless });
+        assert_eq!(sums(WindowPointRule::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(WindowPointRule::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
         assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
         assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }

@@ -21,7 +21,7 @@ use crate::functions;
 use crate::kind::Kind;
 
 /// The maximum duration and timestamp, in milliseconds. Doubles are exact up to this value, and a sum of a few such values cannot overflow.
-pub const SPAN_MS_MAX: i64 = 1 << 53;
+pub const TIME_MS_MAX: i64 = 1 << 53;
 /// Maximum length of a query.
 const TEXT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum depth of the syntax tree.
@@ -51,7 +51,7 @@ pub fn parse_selector(text: &str) -> Result<Vec<Matcher>, StatusError> {
 }
 
 /// Parses a single duration, such as the parameter `step`, and returns milliseconds.
-pub fn parse_duration(text: &str) -> Option<i64> {
+pub fn parse_duration_ms(text: &str) -> Option<i64> {
     match lex(text).ok()?.as_slice() {
         [(Token::Duration(ms), _), (Token::End, _)] => Some(*ms),
         _ => None,

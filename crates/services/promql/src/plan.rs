@@ -15,10 +15,10 @@ use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Subquer
 use crate::functions::Body;
 use crate::kind::Kind;
 use crate::over_time::OverTime;
-use crate::values::Steps;
+use crate::values::EvaluationTimes;
 
 /// The default look-back of an instant selector: it ignores a series whose newest sample is older than this.
-pub const LOOKBACK_MS: i64 = 300_000;
+pub const DEFAULT_LOOKBACK_MS: i64 = 300_000;
 /// The default step of a subquery.
 const SUBQUERY_STEP_MS: i64 = 60_000;
 /// Maximum number of steps in a subquery.
@@ -44,7 +44,7 @@ pub(crate) struct SelectorPlan {
     pub(crate) selector: VectorSelector,
     /// The times at which the selector is evaluated, with `offset` and `@` applied. If there is only one, it is used for every evaluation
     /// time of the query.
-    pub(crate) times: Steps,
+    pub(crate) times: EvaluationTimes,
     /// The window before each time: the selector reads the samples in `(time - window, time]`.
     pub(crate) window_ms: i64,
     /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
@@ -66,7 +66,7 @@ pub enum ValueKind {
 /// Records that a PromQL function accepts only amounts (such as CPU time) or only states (such as memory in use). The storage rejects,
 /// omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KindRequirement {
+pub struct ValueKindRequirement {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
@@ -77,7 +77,7 @@ pub struct KindRequirement {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleUsage {
     /// Set if the samples are passed to a function that accepts only amounts (such as CPU time) or only states (such as memory in use).
-    pub demand: Option<KindRequirement>,
+    pub demand: Option<ValueKindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
@@ -87,7 +87,7 @@ pub struct SampleUsage {
 impl SampleUsage {
     /// Returns how the samples of the selectors in the arguments of `call` are used.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(KindRequirement { function: call.function.name, value_kind });
+        let own = |value_kind| Some(ValueKindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
@@ -115,9 +115,9 @@ impl SampleUsage {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SubqueryPlan {
     /// The steps at which the inner expression is evaluated.
-    pub(crate) inner: Steps,
+    pub(crate) inner: EvaluationTimes,
     /// The end of the subquery's window for each evaluation time of the outer query, or a single end that applies to all of them.
-    pub(crate) ends: Steps,
+    pub(crate) ends: EvaluationTimes,
     pub(crate) range_ms: i64,
 }
 
@@ -135,7 +135,7 @@ pub enum LabelProjection {
 /// Settings that apply to the whole query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PlanOptions {
-    pub(crate) steps: Steps,
+    pub(crate) steps: EvaluationTimes,
     pub(crate) lookback_ms: i64,
     /// Whether the storage may add up samples and drop labels in advance. If false, every sample is read with all its labels. The result is
     /// the same.
@@ -167,7 +167,7 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SampleUsage) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
@@ -199,7 +199,12 @@ impl Planner {
         }
     }
 
-    fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
+    fn aggregate(
+        &mut self,
+        aggregate: &Aggregate,
+        steps: EvaluationTimes,
+        usage: SampleUsage,
+    ) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
@@ -221,7 +226,7 @@ impl Planner {
     fn sums(
         &mut self,
         selector: &VectorSelector,
-        steps: Steps,
+        steps: EvaluationTimes,
         range_ms: i64,
         labels: LabelProjection,
         usage: SampleUsage,
@@ -233,7 +238,7 @@ impl Planner {
     fn selector(
         &mut self,
         selector: &VectorSelector,
-        steps: Steps,
+        steps: EvaluationTimes,
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelProjection,
@@ -245,32 +250,32 @@ impl Planner {
         }
     }
 
-    fn subquery(&mut self, subquery: &Subquery, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
+    fn subquery(&mut self, subquery: &Subquery, steps: EvaluationTimes, usage: SampleUsage) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
         // A subquery is evaluated at the multiples of its step, counted from the Unix epoch. Start at the first multiple after the first
         // window's exclusive start.
         let start = ((ends.start - subquery.range_ms).div_euclid(step) + 1) * step;
-        if (ends.last() - start) / step > SUBQUERY_STEPS_MAX {
+        if (ends.last_ms() - start) / step > SUBQUERY_STEPS_MAX {
             return Err(StatusError::invalid_argument(format!(
                 "a subquery has more than {SUBQUERY_STEPS_MAX} steps: use a larger step, as in [1d:5m], or a shorter range"
             )));
         }
         // If no multiple of the step falls within the windows, evaluate the subquery once after them. That time is outside every window, so
         // the result is still empty.
-        let inner = Steps::new(start, ends.last().max(start), step);
+        let inner = EvaluationTimes::new(start, ends.last_ms().max(start), step);
         if let Some(slot) = self.subqueries.get_mut(subquery.id) {
             *slot = Some(SubqueryPlan { inner, ends, range_ms: subquery.range_ms });
         }
         self.walk(&subquery.expr, inner, usage)
     }
 
-    fn shifted(&self, shift: TimeModifiers, steps: Steps) -> Steps {
+    fn shifted(&self, shift: TimeModifiers, steps: EvaluationTimes) -> EvaluationTimes {
         let steps = match shift.at {
             None => steps,
-            Some(At::Start) => Steps::once(self.scope.steps.start),
-            Some(At::End) => Steps::once(self.scope.steps.last()),
-            Some(At::Time(at)) => Steps::once(at),
+            Some(At::Start) => EvaluationTimes::single(self.scope.steps.start),
+            Some(At::End) => EvaluationTimes::single(self.scope.steps.last_ms()),
+            Some(At::Time(at)) => EvaluationTimes::single(at),
         };
         steps.shift_back(shift.offset_ms.unwrap_or_default())
     }
@@ -286,9 +291,9 @@ fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSele
 
 /// Returns the width of the time buckets into which samples can be summed, so that every window consists of whole buckets. It is the
 /// largest such width, unless that gives fewer than [`BUCKETS_MIN`] buckets.
-fn bucket_ms(times: Steps, range_ms: i64) -> i64 {
+fn bucket_ms(times: EvaluationTimes, range_ms: i64) -> i64 {
     let width = if times.count == 1 { range_ms } else { common_divisor([times.step, range_ms]) };
-    let buckets = (times.last() - times.start + range_ms) / width;
+    let buckets = (times.last_ms() - times.start + range_ms) / width;
     let parts = (1..=BUCKET_PARTS_MAX).find(|parts| width % parts == 0 && buckets * parts >= BUCKETS_MIN);
     width / parts.unwrap_or(1)
 }
@@ -300,11 +305,11 @@ mod tests {
 
     /// Describes the times, window, bucket width and labels of each selector.
     fn plan(query: &str) -> Vec<String> {
-        let steps = Steps::new(1_000_000, 1_600_000, 60_000);
-        let scope = PlanOptions { steps, lookback_ms: LOOKBACK_MS, push_down: true };
+        let steps = EvaluationTimes::new(1_000_000, 1_600_000, 60_000);
+        let scope = PlanOptions { steps, lookback_ms: DEFAULT_LOOKBACK_MS, push_down: true };
         let plan = Plan::new(&parse(query).unwrap(), scope).unwrap();
         let one = |plan: &SelectorPlan| {
-            let Steps { start, step, count } = plan.times;
+            let EvaluationTimes { start, step, count } = plan.times;
             format!("{start}+{step}*{count} {} {:?} {:?}", plan.window_ms, plan.bucket_ms, plan.labels)
         };
         plan.selectors.iter().map(one).collect()
@@ -329,8 +334,8 @@ mod tests {
     #[test]
     fn subqueries_step_through_multiples_of_their_step() {
         assert_eq!(plan("max_over_time(sum(rate(x[1m]))[10m:2m])"), [r#"480000+120000*10 60000 Some(60000) Only([])"#]);
-        let steps = Steps::once(1_000_000_000_000);
-        let scope = PlanOptions { steps, lookback_ms: LOOKBACK_MS, push_down: true };
+        let steps = EvaluationTimes::single(1_000_000_000_000);
+        let scope = PlanOptions { steps, lookback_ms: DEFAULT_LOOKBACK_MS, push_down: true };
         let error = Plan::new(&parse("max_over_time(x[30d:1s])").unwrap(), scope).unwrap_err();
         assert!(error.message.contains("larger step"), "{error}");
     }
@@ -350,7 +355,11 @@ mod tests {
             ("delta((x / y)[1h:])", None, false, true),
         ] {
             for push_down in [true, false] {
-                let scope = PlanOptions { steps: Steps::once(10_000_000), lookback_ms: LOOKBACK_MS, push_down };
+                let scope = PlanOptions {
+                    steps: EvaluationTimes::single(10_000_000),
+                    lookback_ms: DEFAULT_LOOKBACK_MS,
+                    push_down,
+                };
                 let usage = Plan::new(&parse(query).unwrap(), scope).unwrap().selectors[0].usage;
                 let found = (usage.demand.map(|demand| demand.function), usage.is_rate, usage.in_subquery);
                 assert_eq!(found, (function, is_rate, in_subquery), "{query}");

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flamelake_model::{Labels, StatusError};
 use flamelake_runtime::boxed;
 
-use crate::ast::{DisplayDuration, Expr, Query};
-use crate::document::{Document, QueryResult};
+use crate::ast::{DurationMsDisplay, Expr, Query};
+use crate::document::{PrometheusResponseData, QueryResult};
 use crate::eval::{Evaluator, SamplePart};
 use crate::kind::Kind;
 use crate::plan::{Plan, PlanOptions};
 use crate::source::{SeriesSource, load_all};
-use crate::values::{Budget, Series, Steps, Value};
+use crate::values::{Budget, EvaluationTimes, Series, Value};
 
 /// A query and how to evaluate it.
 #[derive(Clone, Debug)]
@@ -20,10 +20,10 @@ pub struct QueryRequest {
     /// The expression.
     pub query: Query,
     /// The time steps to evaluate.
-    pub steps: Steps,
+    pub steps: EvaluationTimes,
     /// True for an instant query, which returns one value per series.
     pub instant: bool,
-    /// Maximum age of the sample that an instant selector returns. Default: [`LOOKBACK_MS`](crate::LOOKBACK_MS).
+    /// Maximum age of the sample that an instant selector returns. Default: [`DEFAULT_LOOKBACK_MS`](crate::DEFAULT_LOOKBACK_MS).
     pub lookback_ms: i64,
     /// Maximum number of samples and computed values in memory at a time.
     pub samples_max: usize,
@@ -45,7 +45,7 @@ impl Drop for StopOnDrop {
 
 /// One element of an instant vector.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Sample {
+pub struct InstantSample {
     /// Name of the metric. Computed elements have no name.
     pub name: Option<Arc<str>>,
     /// All labels except the name.
@@ -58,13 +58,20 @@ pub struct Sample {
 
 /// Evaluates a query and writes the result in the format of Prometheus' HTTP API, with at most `limit` series.
 #[boxed]
-pub async fn answer(source: &dyn SeriesSource, question: QueryRequest, limit: usize) -> Result<Document, StatusError> {
+pub async fn evaluate_to_json(
+    source: &dyn SeriesSource,
+    question: QueryRequest,
+    limit: usize,
+) -> Result<PrometheusResponseData, StatusError> {
     execute(source, question, move |evaluated| evaluated.document(limit)).await
 }
 
 /// Evaluates an instant query and returns the elements of its result.
 #[boxed]
-pub async fn samples(source: &dyn SeriesSource, question: QueryRequest) -> Result<Vec<Sample>, StatusError> {
+pub async fn evaluate_instant_query(
+    source: &dyn SeriesSource,
+    question: QueryRequest,
+) -> Result<Vec<InstantSample>, StatusError> {
     let kind = question.query.root.kind();
     if kind != Kind::Vector {
         return Err(StatusError::invalid_argument(format!("expected type instant vector, got {}", kind.name())));
@@ -73,7 +80,11 @@ pub async fn samples(source: &dyn SeriesSource, question: QueryRequest) -> Resul
 }
 
 /// Evaluates an instant query. If the query is a plain selector, each element keeps the time of its sample.
-fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<Vec<Sample>, StatusError> {
+fn samples_of(
+    evaluator: &Evaluator<'_>,
+    query: &Query,
+    steps: EvaluationTimes,
+) -> Result<Vec<InstantSample>, StatusError> {
     let vector = evaluator.vector(&query.root, steps)?;
     let times = match query.root.without_parens() {
         Expr::Instant(selector) => Some(evaluator.newest(selector, steps, SamplePart::Time)?),
@@ -83,7 +94,7 @@ fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<
         let value = series.values.first().copied().flatten()?;
         let time = times.as_ref().and_then(|times| times.series.get(at)?.values.first().copied().flatten());
         let time_ms = time.map(|seconds| (seconds * 1000.0).round() as i64);
-        Some(Sample { name: series.name.clone(), labels: series.labels.clone(), value, time_ms })
+        Some(InstantSample { name: series.name.clone(), labels: series.labels.clone(), value, time_ms })
     };
     Ok(vector.series.iter().enumerate().filter_map(sample).collect())
 }
@@ -105,7 +116,7 @@ pub(crate) async fn execute<T: Send + 'static>(
 async fn execute_with<T: Send + 'static>(
     source: &dyn SeriesSource,
     question: QueryRequest,
-    work: impl FnOnce(&Evaluator<'_>, &Query, Steps) -> Result<T, StatusError> + Send + 'static,
+    work: impl FnOnce(&Evaluator<'_>, &Query, EvaluationTimes) -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
     let QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
     check_kind(&query.root, instant)?;
@@ -148,12 +159,17 @@ fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
     }
     Err(StatusError::invalid_argument(format!(
         "a range of the query is longer than the limit (max_query_length, actual: {}, limit: {}): shorten it",
-        DisplayDuration(longest),
-        DisplayDuration(range_ms_max)
+        DurationMsDisplay(longest),
+        DurationMsDisplay(range_ms_max)
     )))
 }
 
-fn evaluate(evaluator: &Evaluator<'_>, root: &Expr, steps: Steps, instant: bool) -> Result<QueryResult, StatusError> {
+fn evaluate(
+    evaluator: &Evaluator<'_>,
+    root: &Expr,
+    steps: EvaluationTimes,
+    instant: bool,
+) -> Result<QueryResult, StatusError> {
     if root.kind() == Kind::Range {
         return evaluator.windows(root).map(|windows| QueryResult::Samples(windows.last()));
     }

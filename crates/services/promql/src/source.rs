@@ -6,11 +6,11 @@ use flamelake_model::selector::Matcher;
 
 use crate::eval::SelectorSamples;
 use crate::plan::{LabelProjection, Plan, SampleUsage, SelectorPlan};
-use crate::values::{RangeSeries, Steps, check_samples};
+use crate::values::{EvaluationTimes, RangeSeries, check_sample_limit};
 
 /// A request for the samples in `(after, until]`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct LoadRequest {
+pub struct SampleLoadRequest {
     /// Selects the series. The metric name is the label `__name__`.
     pub matchers: Vec<Matcher>,
     /// Labels to keep. Series that become equal are merged by adding up their samples.
@@ -22,12 +22,12 @@ pub struct LoadRequest {
     /// Width in milliseconds of the time buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
     pub bucket_ms: i64,
     /// The ends of the windows that the query evaluates. The first window starts at `after`.
-    pub ends: Steps,
+    pub ends: EvaluationTimes,
     /// What the query does with the samples.
     pub usage: SampleUsage,
 }
 
-impl LoadRequest {
+impl SampleLoadRequest {
     /// The length of each window in milliseconds.
     pub fn window_ms(&self) -> i64 {
         self.ends.start - self.after
@@ -39,7 +39,7 @@ impl LoadRequest {
 pub trait SeriesSource: Send + Sync {
     /// Returns the matching series, with their samples in order of time. The fields `labels` and `bucket_ms` of the request are optional
     /// hints: a source may return more labels and finer samples than they ask for.
-    async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError>;
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError>;
 }
 
 /// Loads all samples of a plan, and returns them with their count. Fails with `resource_exhausted` if there are more than `samples_max`.
@@ -48,7 +48,7 @@ pub(crate) async fn load_all(
     plan: &Plan,
     samples_max: usize,
 ) -> Result<(SelectorSamples, usize), StatusError> {
-    let mut known: Vec<(LoadRequest, Vec<RangeSeries>)> = Vec::new();
+    let mut known: Vec<(SampleLoadRequest, Vec<RangeSeries>)> = Vec::new();
     let mut data = SelectorSamples::default();
     let mut samples = 0_usize;
     for plan in &plan.selectors {
@@ -58,7 +58,7 @@ pub(crate) async fn load_all(
             None => {
                 let value = source.load(&load).await?;
                 samples += value.iter().map(|series| series.points.len()).sum::<usize>();
-                check_samples(samples, samples_max)?;
+                check_sample_limit(samples, samples_max)?;
                 known.push((load, value));
                 known.len() - 1
             }
@@ -68,12 +68,12 @@ pub(crate) async fn load_all(
     Ok((data, samples))
 }
 
-fn load(plan: &SelectorPlan) -> LoadRequest {
-    LoadRequest {
+fn load(plan: &SelectorPlan) -> SampleLoadRequest {
+    SampleLoadRequest {
         matchers: plan.selector.matchers.clone(),
         labels: plan.labels.clone(),
         after: plan.times.start - plan.window_ms,
-        until: plan.times.last(),
+        until: plan.times.last_ms(),
         bucket_ms: plan.bucket_ms.unwrap_or(1),
         ends: plan.times,
         usage: plan.usage,

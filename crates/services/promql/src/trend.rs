@@ -3,7 +3,7 @@
 use flamelake_model::StatusError;
 
 use crate::over_time::{Windows, sum};
-use crate::values::{Budget, Point, Steps, Vector};
+use crate::values::{Budget, EvaluationTimes, TimedValue, Vector};
 
 /// `delta` extrapolates to the edge of its window only if a sample is near that edge. Near means closer than this many times the average
 /// interval between samples.
@@ -29,7 +29,7 @@ impl Trend {
         self,
         windows: &Windows,
         ahead: &[f64],
-        steps: Steps,
+        steps: EvaluationTimes,
         budget: &Budget,
     ) -> Result<Vector, StatusError> {
         let series = windows.columns(steps, budget, |at, points| {
@@ -54,7 +54,7 @@ fn seconds(ms: i64) -> f64 {
 }
 
 /// Computes `delta` for one window. If the series begins or ends far inside the window, it is extrapolated by only half a sample interval.
-fn delta(points: &[Point], end: i64, range_ms: i64) -> f64 {
+fn delta(points: &[TimedValue], end: i64, range_ms: i64) -> f64 {
     let first = points[0];
     let last = points[points.len() - 1];
     let sampled = seconds(last.0 - first.0);
@@ -72,7 +72,7 @@ struct Line {
 
 impl Line {
     /// Fits a line by least squares. Its intercept is the value at `origin_ms`.
-    fn fit(points: &[Point], origin_ms: i64) -> Self {
+    fn fit(points: &[TimedValue], origin_ms: i64) -> Self {
         let level = points[0].1;
         if level.is_finite() && points.iter().all(|(_, value)| *value == level) {
             // Return an exact slope of 0 for a constant series, because rounding errors could otherwise give it a trend.

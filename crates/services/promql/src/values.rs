@@ -16,7 +16,7 @@ const LABEL_BYTES_MAX: usize = 256 << 20;
 
 /// The evaluation times `start`, `start + step` and so on, in milliseconds. There is at least one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Steps {
+pub struct EvaluationTimes {
     /// The first evaluation time in Unix milliseconds.
     pub start: i64,
     /// The interval between evaluation times in milliseconds; at least 1.
@@ -25,9 +25,9 @@ pub struct Steps {
     pub count: usize,
 }
 
-impl Steps {
+impl EvaluationTimes {
     /// Creates a single evaluation time, as for an instant query. `at` is in Unix milliseconds.
-    pub fn once(at: i64) -> Self {
+    pub fn single(at: i64) -> Self {
         Self { start: at, step: 1, count: 1 }
     }
 
@@ -42,7 +42,7 @@ impl Steps {
     }
 
     /// Returns the last evaluation time in Unix milliseconds.
-    pub fn last(&self) -> i64 {
+    pub fn last_ms(&self) -> i64 {
         self.at(self.count - 1)
     }
 
@@ -84,7 +84,7 @@ pub(crate) struct Vector {
 }
 
 /// A sample: its time in Unix milliseconds and its value.
-pub type Point = (i64, f64);
+pub type TimedValue = (i64, f64);
 
 /// A series with its samples, in order of time.
 #[derive(Clone, Debug, PartialEq)]
@@ -94,20 +94,20 @@ pub struct RangeSeries {
     /// All labels except the name.
     pub labels: Labels,
     /// The samples in order of time, at most one per millisecond.
-    pub points: Arc<[Point]>,
+    pub points: Arc<[TimedValue]>,
     /// How the evaluator decides which of the points belong to a time window, such as the 5 minutes of `x[5m]`.
-    pub layout: PointLayout,
+    pub layout: WindowPointRule,
 }
 
 /// Which points of a [`RangeSeries`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum PointLayout {
+pub enum WindowPointRule {
     /// A window has the points in `(end - range, end]`.
     #[default]
     Samples,
-    /// Like `Samples`, but the storage has filled gaps with zeros. The [`Presence`] says in which time windows the series counts as
+    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistence`] says in which time windows the series counts as
     /// existing.
-    Filled(Presence),
+    Filled(SeriesExistence),
     /// Each point is already the total of the whole window that ends at its time. The storage may return this only for
     /// [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
     WindowAmounts,
@@ -116,7 +116,7 @@ pub enum PointLayout {
 /// Determines in which time windows a series counts as existing, after its gaps were filled with zeros. This depends only on the content of
 /// each window, so that instant and range queries agree.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Presence {
+pub struct SeriesExistence {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
@@ -125,9 +125,9 @@ pub struct Presence {
     pub unless: Option<Arc<[i64]>>,
 }
 
-impl Presence {
+impl SeriesExistence {
     /// Whether the series exists in the window `(after, until]`.
-    pub fn covers(&self, after: i64, until: i64) -> bool {
+    pub fn exists_in_window(&self, after: i64, until: i64) -> bool {
         let any = |times: &[i64]| times.get(times.partition_point(|at| *at <= after)).is_some_and(|at| *at <= until);
         any(&self.observed) || self.unless.as_deref().is_some_and(|times| !any(times))
     }
@@ -262,7 +262,7 @@ impl Budget {
     /// Reserves room for `amount` values, or fails with advice on narrowing the query.
     pub(crate) fn charge(&self, amount: usize) -> Result<Charge, StatusError> {
         self.check()?;
-        check_samples(self.held.get().saturating_add(amount), self.max)?;
+        check_sample_limit(self.held.get().saturating_add(amount), self.max)?;
         self.held.set(self.held.get() + amount);
         Ok(Charge { amount, held: Rc::clone(&self.held) })
     }
@@ -291,7 +291,7 @@ impl Budget {
 }
 
 /// Fails with `resource_exhausted` if `count` exceeds `max`, the value of `querier.promql-samples-max`.
-pub fn check_samples(count: usize, max: usize) -> Result<(), StatusError> {
+pub fn check_sample_limit(count: usize, max: usize) -> Result<(), StatusError> {
     if count <= max {
         return Ok(());
     }

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotals};
-use flamelake_model::recording_rule::RuleQuery;
-use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
+use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotalsReader};
+use flamelake_model::recording_rule::RecordingRuleQuery;
+use flamelake_model::{AnswerWithExclusions, ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
@@ -22,7 +22,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// Evaluates rules by querying profiles.
 #[derive(Clone)]
 pub(crate) struct Evaluator {
-    pub(crate) querier: Arc<dyn WindowTotals>,
+    pub(crate) querier: Arc<dyn WindowTotalsReader>,
     pub(crate) clock: SharedClock,
     /// The label that names the tenant; empty for no label.
     pub(crate) tenant_label: String,
@@ -118,7 +118,7 @@ impl Evaluator {
         let own = (!self.tenant_label.is_empty()).then(|| (self.tenant_label.as_str(), tenant.as_str()));
         let series = groups
             .into_iter()
-            .map(|GroupTotal { group, total }| Series { labels: rule.spec.labels(&group, own), value: total });
+            .map(|GroupTotal { group, total }| Series { labels: rule.spec.output_labels(&group, own), value: total });
         Ok(RuleOutcome { series: series.collect(), ..outcome(rule) })
     }
 
@@ -129,8 +129,8 @@ impl Evaluator {
         span: WindowSpan,
         accept_gaps: bool,
     ) -> Result<Vec<GroupTotal>, StatusError> {
-        let RuleQuery { profile_type, selector, value } =
-            rule.spec.query().map_err(|error| StatusError::from_coded(&error))?;
+        let RecordingRuleQuery { profile_type, selector, value } =
+            rule.spec.parse_query().map_err(|error| StatusError::from_coded(&error))?;
         let query = WindowQuery {
             tenant: tenant.clone(),
             profile_type,
@@ -141,7 +141,7 @@ impl Evaluator {
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };
-        let Answer { value, excluded } = self.querier.window_totals(query).await?;
+        let AnswerWithExclusions { value, excluded } = self.querier.window_totals(query).await?;
         if !excluded.is_empty() {
             let left_out = excluded.join("; ");
             if !accept_gaps {

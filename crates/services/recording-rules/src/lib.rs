@@ -2,7 +2,7 @@
 //! `docs/formats/documents.md#recording-rules`).
 //!
 //! Each rule yields exactly one value per window, even if processes crash, are suspended or run concurrently. This crate does not depend on
-//! the querier: it reads profiles through [`WindowTotals`].
+//! the querier: it reads profiles through [`WindowTotalsReader`].
 
 mod config;
 mod rule;
@@ -19,10 +19,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::WindowTotals;
+use flamelake_api::roles::WindowTotalsReader;
 use flamelake_api::settings::v1;
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::{is_label_name, is_static_id};
+use flamelake_model::recording_rule::{is_configured_rule_id, is_label_name};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::{Idempotent, RpcRouter};
@@ -64,7 +64,7 @@ impl RuleOwnership for OwnsAllRules {
 #[derive(Clone)]
 pub struct RecordingRulesDeps {
     /// Answers the queries of rules.
-    pub querier: Arc<dyn WindowTotals>,
+    pub querier: Arc<dyn WindowTotalsReader>,
     /// The bucket that stores rules and evaluated windows.
     pub bucket: Bucket,
     /// Provides each tenant's maximum number of rules and its provisioned rules.
@@ -134,7 +134,7 @@ impl RecordingRules {
     }
 
     /// Validates the configuration as [`new`](Self::new) would, without sending a request.
-    pub fn check(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
+    pub fn validate_config(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
         RemoteWrite::new(config)?;
         check_series(config)
     }
@@ -162,7 +162,7 @@ impl RecordingRules {
     }
 
     /// Returns the RPC methods to serve on the public port.
-    pub fn rpc(&self) -> RpcRouter {
+    pub fn rpc_routes(&self) -> RpcRouter {
         const GET: &str = "/settings.v1.RecordingRulesService/GetRecordingRule";
         const LIST: &str = "/settings.v1.RecordingRulesService/ListRecordingRules";
         const UPSERT: &str = "/settings.v1.RecordingRulesService/UpsertRecordingRule";
@@ -174,19 +174,19 @@ impl RecordingRules {
         RpcRouter::new()
             .unary(GET, Idempotent::Yes, move |context, request: v1::GetRecordingRuleRequest| {
                 let rules = get.clone();
-                async move { rules.get(context.tenants.exactly_one(WHAT)?, &request.id).await }
+                async move { rules.get(context.tenants.single_for_read(WHAT)?, &request.id).await }
             })
             .unary(LIST, Idempotent::Yes, move |context, _: v1::ListRecordingRulesRequest| {
                 let rules = list.clone();
-                async move { rules.list(context.tenants.exactly_one(WHAT)?).await }
+                async move { rules.list(context.tenants.single_for_read(WHAT)?).await }
             })
             .unary(UPSERT, Idempotent::No, move |context, request| {
                 let rules = upsert.clone();
-                async move { rules.upsert(context.tenants.exactly_one(WHAT)?, request).await }
+                async move { rules.upsert(context.tenants.single_for_read(WHAT)?, request).await }
             })
             .unary(DELETE, Idempotent::No, move |context, request: v1::DeleteRecordingRuleRequest| {
                 let rules = delete.clone();
-                async move { rules.delete(context.tenants.exactly_one(WHAT)?, &request.id).await }
+                async move { rules.delete(context.tenants.single_for_read(WHAT)?, &request.id).await }
             })
     }
 
@@ -269,7 +269,7 @@ impl RecordingRules {
 }
 
 fn refuse_provisioned(id: &str) -> Result<(), StatusError> {
-    if is_static_id(id) {
+    if is_configured_rule_id(id) {
         let why =
             "this rule comes from the configuration (recording-rules.static of the tenant's limits): change it there";
         return Err(StatusError::new(ErrorCode::FailedPrecondition, why));

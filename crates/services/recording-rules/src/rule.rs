@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_api::settings::v1;
 use flamelake_api::types::v1::LabelPair;
 use flamelake_model::StatusError;
-use flamelake_model::recording_rule::RuleSpec;
+use flamelake_model::recording_rule::RecordingRuleSpec;
 use serde::{Deserialize, Serialize};
 
 /// A rule in its stored form.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Rule {
     pub(crate) id: String,
     #[serde(flatten)]
-    pub(crate) spec: RuleSpec,
+    pub(crate) spec: RecordingRuleSpec,
     pub(crate) generation: i64,
     pub(crate) created_at_ms: i64,
     /// True for a rule from the configuration. Such rules are never stored.
@@ -24,19 +24,19 @@ pub(crate) struct Rule {
 impl Rule {
     /// Validates a request and converts it to a rule. The caller sets the final id, generation and creation time.
     pub(crate) fn parse(request: v1::UpsertRecordingRuleRequest) -> Result<Self, StatusError> {
-        let spec = RuleSpec {
+        let spec = RecordingRuleSpec {
             metric_name: request.metric_name,
             matchers: request.matchers,
             group_by: request.group_by,
             external_labels: external_labels(request.external_labels)?,
             function: function(request.stacktrace_filter)?,
         };
-        spec.check().map_err(|error| StatusError::from_coded(&error))?;
+        spec.validate().map_err(|error| StatusError::from_coded(&error))?;
         Ok(Self { id: request.id, spec, generation: request.generation, created_at_ms: 0, provisioned: false })
     }
 
     /// Creates a rule from the configuration.
-    pub(crate) fn provisioned(id: &str, spec: &RuleSpec, created_at_ms: i64) -> Self {
+    pub(crate) fn provisioned(id: &str, spec: &RecordingRuleSpec, created_at_ms: i64) -> Self {
         Self { id: id.to_owned(), spec: spec.clone(), generation: 1, created_at_ms, provisioned: true }
     }
 
@@ -48,7 +48,7 @@ impl Rule {
             id: self.id.clone(),
             metric_name: spec.metric_name.clone(),
             // This cannot fail, because the rule was validated before it was stored.
-            profile_type: spec.query().map(|asked| asked.profile_type.to_string()).unwrap_or_default(),
+            profile_type: spec.parse_query().map(|asked| asked.profile_type.to_string()).unwrap_or_default(),
             matchers: spec.matchers.clone(),
             group_by: spec.group_by.clone(),
             external_labels: spec.external_labels.iter().map(pair).collect(),
@@ -105,10 +105,10 @@ mod tests {
     #[test]
     fn a_rule_queries_what_the_request_specified() {
         let rule = Rule::parse(request()).unwrap();
-        let asked = rule.spec.query().unwrap();
+        let asked = rule.spec.parse_query().unwrap();
         assert_eq!(asked.profile_type.to_string(), "process_cpu:cpu:nanoseconds:cpu:nanoseconds");
         assert_eq!(asked.selector.to_string(), r#"{service_name="x"}"#);
-        let labels = rule.spec.labels(&[Some("p".to_owned()), None], Some(("tenant", "t")));
+        let labels = rule.spec.output_labels(&[Some("p".to_owned()), None], Some(("tenant", "t")));
         let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(pairs, ["__name__=profiles_recorded_cpu", "k8s_pod=p", "team=a", "tenant=t"]);
         let message = rule.to_message();

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::is_static_id;
+use flamelake_model::recording_rule::is_configured_rule_id;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::StateId;
+use flamelake_object_storage::DocumentStateId;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
@@ -67,7 +67,7 @@ pub(crate) struct Ruler {
 /// The newest window that is known to have been sent to the remote write endpoint.
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
-    place: StateId,
+    place: DocumentStateId,
     /// The end of the newest completed time window, or `None` if the tenant has none yet. The other fields describe the newest stored
     /// window. That can be an earlier one, because empty windows are not stored.
     end_ms: Option<i64>,
@@ -80,7 +80,7 @@ struct DeliveredWindow {
 }
 
 impl DeliveredWindow {
-    fn from_window(place: StateId, window: &Window) -> Self {
+    fn from_window(place: DocumentStateId, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
@@ -89,8 +89,8 @@ impl DeliveredWindow {
     /// Whether the stored time window and `ids` have the same rules from the configuration. Rules that were created through the API are
     /// ignored.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
-        let stored = self.rules.iter().map(String::as_str).filter(|id| is_static_id(id));
-        ids.filter(|id| is_static_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
+        let stored = self.rules.iter().map(String::as_str).filter(|id| is_configured_rule_id(id));
+        ids.filter(|id| is_configured_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
     }
 }
 
@@ -194,9 +194,9 @@ impl Ruler {
     async fn tenant(self: Arc<Self>, tenant: TenantId) {
         let mut progress = Progress::default();
         let lives = self.limits.lives();
-        let life = lives.number(&tenant);
+        let life = lives.current_life_number(&tenant);
         // End the task if the tenant is removed, so that its progress does not carry over to a new tenant of the same name.
-        while self.ownership.owns(&tenant) && lives.number(&tenant) == life {
+        while self.ownership.owns(&tenant) && lives.current_life_number(&tenant) == life {
             let pause = match self.step(&tenant, &mut progress).await {
                 Ok(pause) => {
                     progress.failures = 0;
@@ -274,7 +274,7 @@ impl Ruler {
         progress.delivered = None;
         // Only one process can store the results of the next time window, and they are stored before they are sent. So even if they are
         // sent twice, the values are the same.
-        let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
+        let Some(place) = self.store.windows.write_next_version(&delivered.place, tenant, &window).await? else {
             info!(%tenant, "another process has already stored this window of recording rules; using its result");
             return Ok(Duration::ZERO);
         };
@@ -314,7 +314,7 @@ impl Ruler {
 
     /// Loads the newest stored window and sends it again, because the process that stored it may have crashed before delivering it.
     async fn resend_newest(&self, tenant: &TenantId, is_retry: bool) -> Result<DeliveredWindow, StepError> {
-        let Some((place, window)) = self.store.windows.newest(tenant).await? else {
+        let Some((place, window)) = self.store.windows.read_newest(tenant).await? else {
             return Ok(DeliveredWindow { may_be_behind: true, ..DeliveredWindow::default() });
         };
         self.unsent.lock().insert(tenant.clone(), window.end_ms);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, NumberedDocument, StateId};
+use flamelake_object_storage::{Bucket, DocumentStateId, NumberedDocument};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ struct RulesDocument {
 /// A tenant's stored rules as they were last read.
 #[derive(Debug)]
 pub(crate) struct CachedRules {
-    place: StateId,
+    place: DocumentStateId,
     rules: RulesById,
     /// When the rules were read, on the monotonic clock.
     read_at: Duration,
@@ -48,7 +48,7 @@ impl RuleStore {
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<RulesById, StatusError> {
-        Ok(self.rules.newest(tenant).await?.map(|(_, all)| all.rules).unwrap_or_default())
+        Ok(self.rules.read_newest(tenant).await?.map(|(_, all)| all.rules).unwrap_or_default())
     }
 
     /// Like [`load`](Self::load), but one small request is usually enough to confirm the `known` rules. `now` is the monotonic time.
@@ -59,12 +59,12 @@ impl RuleStore {
         now: Duration,
     ) -> Result<RulesById, StatusError> {
         if let Some(known) = known.as_ref()
-            && now.saturating_sub(known.read_at) < NumberedDocument::<RulesDocument>::RELIABLE_FOR
-            && !self.rules.has_successor(tenant, &known.place).await?
+            && now.saturating_sub(known.read_at) < NumberedDocument::<RulesDocument>::CHANGE_DETECTION_WINDOW
+            && !self.rules.has_newer_version(tenant, &known.place).await?
         {
             return Ok(known.rules.clone());
         }
-        let (place, RulesDocument { rules }) = self.rules.newest(tenant).await?.unwrap_or_default();
+        let (place, RulesDocument { rules }) = self.rules.read_newest(tenant).await?.unwrap_or_default();
         *known = Some(CachedRules { place, rules: rules.clone(), read_at: now });
         Ok(rules)
     }
@@ -77,7 +77,7 @@ impl RuleStore {
         // Write the marker before the rule, so that a tenant with rules is always discovered.
         let marked = self.rules.bucket().put(&format!("{TENANTS}{tenant}"), Bytes::new()).await;
         marked.map_err(|error| StatusError::from_coded(&error))?;
-        self.rules.change(tenant, |all| change(&mut all.rules)).await
+        self.rules.edit_in_place(tenant, |all| change(&mut all.rules)).await
     }
 
     /// All tenants that have any data in the bucket.

@@ -13,8 +13,8 @@ use flamelake_api::flamelake::prometheus::v1::WriteRequest;
 use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
-use flamelake_model::recording_rule::{RuleSpec, StaticRules};
-use flamelake_object_storage::faulty::{Faults, FaultyStore};
+use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::Clock as _;
 use flamelake_testkit::FakeClock;
@@ -40,12 +40,15 @@ struct FakeQuerier {
 }
 
 #[async_trait]
-impl WindowTotals for FakeQuerier {
+impl WindowTotalsReader for FakeQuerier {
     async fn is_silent(&self, query: EmptyRangeQuery) -> bool {
         self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
     }
 
-    async fn window_totals(&self, query: WindowQuery) -> Result<flamelake_model::Answer<Vec<GroupTotal>>, StatusError> {
+    async fn window_totals(
+        &self,
+        query: WindowQuery,
+    ) -> Result<flamelake_model::AnswerWithExclusions<Vec<GroupTotal>>, StatusError> {
         self.silence.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
@@ -65,7 +68,7 @@ impl WindowTotals for FakeQuerier {
             },
         };
         let excluded = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
-        Ok(flamelake_model::Answer { value: (0..groups).map(total).collect(), excluded })
+        Ok(flamelake_model::AnswerWithExclusions { value: (0..groups).map(total).collect(), excluded })
     }
 }
 
@@ -128,7 +131,7 @@ impl Receiver for FakeReceiver {
 
 struct World {
     bucket: Bucket,
-    faults: Faults,
+    faults: StorageFaults,
     clock: FakeClock,
     profiles: Arc<FakeQuerier>,
     receiver: Arc<FakeReceiver>,
@@ -139,9 +142,9 @@ struct World {
 impl World {
     /// The clock starts on a whole minute.
     fn new(config: RecordingRulesConfig) -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
         // Start near the real time, because the in-memory store uses the system clock.
         let now = flamelake_runtime::clock::SystemClock::shared().unix_nanos();
         let clock = FakeClock::at_unix_nanos(now - now % 60_000_000_000 + 60_000_000_000);
@@ -158,11 +161,11 @@ impl World {
 
     fn rules(&self) -> RecordingRules {
         let deps = RecordingRulesDeps {
-            querier: Arc::clone(&self.profiles) as Arc<dyn WindowTotals>,
+            querier: Arc::clone(&self.profiles) as Arc<dyn WindowTotalsReader>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(self.limits.clone())),
             ownership: Arc::new(OwnsAllRules),
-            clock: self.clock.shared(),
+            clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };
         let receiver = Arc::clone(&self.receiver) as Arc<dyn Receiver>;
@@ -326,7 +329,7 @@ async fn a_rule_that_does_not_work_holds_up_no_other() {
     world.pass(MINUTE * 6).await;
     assert_eq!(times(&world.receiver.of("m")), ends(start, 5));
     assert!(world.receiver.of("n").is_empty() && world.receiver.of("o").is_empty());
-    let window = rules.store.windows.newest(&tenant("a")).await.unwrap().unwrap().1;
+    let window = rules.store.windows.read_newest(&tenant("a")).await.unwrap().unwrap().1;
     let failed: Vec<&str> = window.rules.iter().filter_map(|outcome| outcome.failed.as_deref()).collect();
     let says = |word: &str| failed.iter().any(|why| why.contains(word));
     assert!(failed.len() == 2 && says("ingester one") && says("max-series-per-rule"), "{failed:?}");
@@ -448,13 +451,13 @@ async fn series_of_a_deleted_rule_end_and_those_of_a_failed_one_wait() {
 async fn rules_of_the_configuration_are_rules_too() {
     let mut world = World::new(RecordingRulesConfig::default());
     let a = tenant("a");
-    let spec = |metric: &str| RuleSpec {
+    let spec = |metric: &str| RecordingRuleSpec {
         metric_name: metric.to_owned(),
         matchers: rule(metric, "some").matchers,
         group_by: vec!["pod".to_owned()],
-        ..RuleSpec::default()
+        ..RecordingRuleSpec::default()
     };
-    world.limits.recording_rules = StaticRules::new([spec("m")]).unwrap();
+    world.limits.recording_rules = ConfiguredRecordingRules::new([spec("m")]).unwrap();
     // Default rules apply to every tenant that has data.
     world.bucket.put("tenants/a/catalog/x", Bytes::new()).await.unwrap();
     let rules = world.rules();
@@ -466,7 +469,7 @@ async fn rules_of_the_configuration_are_rules_too() {
     task.await.unwrap();
     // Add a second rule after a downtime. The first rule catches up on missed windows, and the second starts now.
     world.clock.advance(MINUTE * 5);
-    world.limits.recording_rules = StaticRules::new([spec("m"), spec("n")]).unwrap();
+    world.limits.recording_rules = ConfiguredRecordingRules::new([spec("m"), spec("n")]).unwrap();
     let rules = world.rules();
     let again = world.now_ms();
     let _task = run(&rules);

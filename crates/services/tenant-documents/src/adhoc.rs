@@ -12,11 +12,11 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use flamelake_analysis::kind::{is_same_family, usual_type};
+use flamelake_analysis::kind::{is_related_measurement, most_common_profile_type};
 use flamelake_analysis::reading::Note;
-use flamelake_analysis::waste::advise;
+use flamelake_analysis::waste::list_cpu_waste_advice;
 use flamelake_api::adhocprofiles::v1;
-use flamelake_api::flamebearer::Document;
+use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_config::{LimitsSource, MaxNodes};
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
@@ -48,14 +48,14 @@ pub struct AdHocPprof {
 }
 
 /// Converts a file of any supported format to pprof messages. The error text is returned to the user.
-pub type AdHocFormats = dyn Fn(&Bytes) -> Result<Vec<AdHocPprof>, String> + Send + Sync;
+pub type AdHocFileConverter = dyn Fn(&Bytes) -> Result<Vec<AdHocPprof>, String> + Send + Sync;
 
 /// The service that stores and renders ad hoc profiles. Cheap to clone.
 #[derive(Clone)]
 pub struct AdHocProfiles {
     store: Store,
     limits: Arc<dyn LimitsSource>,
-    formats: Arc<AdHocFormats>,
+    formats: Arc<AdHocFileConverter>,
     clock: SharedClock,
 }
 
@@ -67,12 +67,17 @@ impl fmt::Debug for AdHocProfiles {
 
 impl AdHocProfiles {
     /// Creates the service, which stores files in `bucket`.
-    pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<dyn LimitsSource>, formats: Arc<AdHocFormats>) -> Self {
+    pub fn new(
+        bucket: Bucket,
+        clock: SharedClock,
+        limits: Arc<dyn LimitsSource>,
+        formats: Arc<AdHocFileConverter>,
+    ) -> Self {
         Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats, clock }
     }
 
     /// The methods on the public port.
-    pub fn rpc(&self) -> RpcRouter {
+    pub fn rpc_routes(&self) -> RpcRouter {
         const UPLOAD: &str = "/adhocprofiles.v1.AdHocProfileService/Upload";
         let upload = self.clone();
         let get = self.clone();
@@ -81,24 +86,24 @@ impl AdHocProfiles {
         RpcRouter::new()
             .unary(UPLOAD, Idempotent::No, move |context, request| {
                 let profiles = upload.clone();
-                async move { profiles.upload(context.tenants.exactly_one(WHAT)?, request).await }
+                async move { profiles.upload(context.tenants.single_for_read(WHAT)?, request).await }
             })
             .body_limit(UPLOAD, MESSAGE_BYTES_MAX)
             .unary("/adhocprofiles.v1.AdHocProfileService/Get", Idempotent::Yes, move |context, request| {
                 let profiles = get.clone();
-                async move { profiles.get(context.tenants.exactly_one(WHAT)?, request).await }
+                async move { profiles.get(context.tenants.single_for_read(WHAT)?, request).await }
             })
             .unary(
                 "/adhocprofiles.v1.AdHocProfileService/List",
                 Idempotent::Yes,
                 move |context, _: v1::AdHocProfilesListRequest| {
                     let profiles = list.clone();
-                    async move { profiles.list(context.tenants.exactly_one(WHAT)?).await }
+                    async move { profiles.list(context.tenants.single_for_read(WHAT)?).await }
                 },
             )
             .unary("/adhocprofiles.v1.AdHocProfileService/Diff", Idempotent::Yes, move |context, request| {
                 let profiles = diff.clone();
-                async move { profiles.diff(context.tenants.exactly_one(WHAT)?, request).await }
+                async move { profiles.diff(context.tenants.single_for_read(WHAT)?, request).await }
             })
     }
 
@@ -109,7 +114,7 @@ impl AdHocProfiles {
     ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let text = request.profile.trim();
-        RequestMemory::current().take(text.len() / 4 * 3)?;
+        RequestMemory::current().reserve_bytes(text.len() / 4 * 3)?;
         let file = STANDARD.decode(text).map_err(|error| {
             StatusError::invalid_argument(format!("the profile is not base64 (RFC 4648, padded): {error}"))
         })?;
@@ -177,7 +182,7 @@ impl AdHocProfiles {
             let left = of(&left)?;
             let right = of(&right)?;
             let graph = FlameGraphDiff::new(&left.tree, &right.tree, nodes.0)?;
-            let document = json(&Document::double(graph.into(), &left.profile_type))?;
+            let document = json(&FlamebearerDocument::from_diff(graph.into(), &left.profile_type))?;
             Ok(v1::AdHocProfilesDiffResponse {
                 profile_types: shared,
                 flamebearer_profile: document,
@@ -220,8 +225,8 @@ fn build_response(
     let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
     let mut notes = Vec::from_iter(chosen.is_estimated.then(|| Note::for_estimated_stacks().text));
-    if is_same_family(usual_type("cpu"), &chosen.profile_type.to_string()) {
-        notes.extend(advise(&chosen.tree));
+    if is_related_measurement(most_common_profile_type("cpu"), &chosen.profile_type.to_string()) {
+        notes.extend(list_cpu_waste_advice(&chosen.tree));
     }
     Ok(v1::AdHocProfilesGetResponse {
         notes,
@@ -231,11 +236,11 @@ fn build_response(
         uploaded_at: stored.uploaded_at_ms,
         profile_type: chosen.api_name.clone(),
         profile_types: types.iter().map(|one| one.api_name.clone()).collect(),
-        flamebearer_profile: json(&Document::without_timeline(graph.into(), &chosen.profile_type))?,
+        flamebearer_profile: json(&FlamebearerDocument::without_timeline(graph.into(), &chosen.profile_type))?,
     })
 }
 
-fn json(document: &Document) -> Result<String, StatusError> {
+fn json(document: &FlamebearerDocument) -> Result<String, StatusError> {
     serde_json::to_string(document).map_err(|error| StatusError::internal(error.to_string()))
 }
 
@@ -243,7 +248,7 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
     let memory = RequestMemory::current();
-    flamelake_runtime::spawn_blocking(move || memory.within(work))
+    flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
         .await
         .map_err(|error| StatusError::internal(error.to_string()))?
 }

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::querier::v1;
-use flamelake_api::roles::MergeStacktraces;
+use flamelake_api::roles::StacktraceMerger;
 use flamelake_config::{ByteSize, LimitsSource};
-use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
+use flamelake_model::{AnswerWithExclusions, ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
@@ -47,7 +47,7 @@ const STOPPED: &str = "the querier that ran this query was stopped: submit the q
 #[derive(Clone)]
 pub struct AsyncQueriesDeps {
     /// Runs the queries.
-    pub querier: Arc<dyn MergeStacktraces>,
+    pub querier: Arc<dyn StacktraceMerger>,
     /// Stores the results.
     pub bucket: Bucket,
     /// Limits how many queries a tenant may run at a time.
@@ -73,7 +73,7 @@ pub struct AsyncQueries {
 }
 
 struct Shared {
-    querier: Arc<dyn MergeStacktraces>,
+    querier: Arc<dyn StacktraceMerger>,
     store: Store,
     limits: Arc<dyn LimitsSource>,
     result_bytes_max: usize,
@@ -181,7 +181,7 @@ impl AsyncQueries {
         &self,
         tenant: &TenantId,
         id: &str,
-    ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
         let missing = || {
             let why = format!(
                 "there is no asynchronous query {id:?}; results are kept for {} minutes",
@@ -217,13 +217,13 @@ impl AsyncQueries {
 }
 
 #[async_trait]
-impl MergeStacktraces for AsyncQueries {
+impl StacktraceMerger for AsyncQueries {
     /// A request with `async` submits a query, or polls for its result if it contains an id. All other requests go to the querier.
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
         mut request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
         let wanted = request.r#async.take().filter(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32);
         let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, request).await };
         let [tenant] = tenants else {
@@ -298,7 +298,7 @@ fn too_many(max: usize) -> StatusError {
     ))
 }
 
-fn outcome_response(id: &Id, ended: Outcome) -> Answer<v1::SelectMergeStacktracesResponse> {
+fn outcome_response(id: &Id, ended: Outcome) -> AnswerWithExclusions<v1::SelectMergeStacktracesResponse> {
     match ended {
         Outcome::Failure { error } => status_response(id, v1::AsyncQueryStatus::Failure, error),
         Outcome::Success(answer) => (*answer).map(|response| v1::SelectMergeStacktracesResponse {
@@ -308,9 +308,16 @@ fn outcome_response(id: &Id, ended: Outcome) -> Answer<v1::SelectMergeStacktrace
     }
 }
 
-fn status_response(id: &Id, status: v1::AsyncQueryStatus, error: String) -> Answer<v1::SelectMergeStacktracesResponse> {
+fn status_response(
+    id: &Id,
+    status: v1::AsyncQueryStatus,
+    error: String,
+) -> AnswerWithExclusions<v1::SelectMergeStacktracesResponse> {
     let r#async = Some(message(id, status, error));
-    Answer { value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() }, excluded: Vec::new() }
+    AnswerWithExclusions {
+        value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() },
+        excluded: Vec::new(),
+    }
 }
 
 fn message(id: &Id, status: v1::AsyncQueryStatus, error_message: String) -> v1::AsyncQueryResponse {

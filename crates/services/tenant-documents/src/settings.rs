@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_api::settings::v1;
-use flamelake_model::stack_filter::{OWN_CODE_SETTING, StackFilter};
+use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLives};
 use flamelake_object_storage::{Bucket, NumberedDocument};
 use flamelake_rpc::{Idempotent, RpcRouter};
@@ -37,14 +37,14 @@ struct SettingsDocument {
 
 /// The service that stores each tenant's settings. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct TenantSettingsService {
     store: NumberedDocument<SettingsDocument>,
     clock: SharedClock,
     corrections: own_code::RecentCorrections,
     lives: TenantLives,
 }
 
-impl Settings {
+impl TenantSettingsService {
     /// Creates the service, which stores settings in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock, lives: TenantLives) -> Self {
         Self {
@@ -61,22 +61,22 @@ impl Settings {
     }
 
     /// The methods on the public port.
-    pub fn rpc(&self) -> RpcRouter {
+    pub fn rpc_routes(&self) -> RpcRouter {
         let get = self.clone();
         let set = self.clone();
         let delete = self.clone();
         RpcRouter::new()
             .unary("/settings.v1.SettingsService/Get", Idempotent::Yes, move |context, _: v1::GetSettingsRequest| {
                 let settings = get.clone();
-                async move { settings.get(context.tenants.exactly_one("settings")?).await }
+                async move { settings.get(context.tenants.single_for_read("settings")?).await }
             })
             .unary("/settings.v1.SettingsService/Set", Idempotent::No, move |context, request| {
                 let settings = set.clone();
-                async move { settings.set(context.tenants.exactly_one("settings")?, request).await }
+                async move { settings.set(context.tenants.single_for_read("settings")?, request).await }
             })
             .unary("/settings.v1.SettingsService/Delete", Idempotent::No, move |context, request| {
                 let settings = delete.clone();
-                async move { settings.delete(context.tenants.exactly_one("settings")?, request).await }
+                async move { settings.delete(context.tenants.single_for_read("settings")?, request).await }
             })
     }
 
@@ -88,7 +88,7 @@ impl Settings {
     }
 
     async fn load(&self, tenant: &TenantId) -> Result<BTreeMap<String, StoredSetting>, StatusError> {
-        Ok(self.store.newest(tenant).await?.map(|(_, all)| all.settings).unwrap_or_default())
+        Ok(self.store.read_newest(tenant).await?.map(|(_, all)| all.settings).unwrap_or_default())
     }
 
     async fn set(
@@ -120,7 +120,7 @@ impl Settings {
             settings.insert(given.name.clone(), stored.clone());
             Ok(())
         };
-        self.store.change(tenant, change).await?;
+        self.store.edit_in_place(tenant, change).await?;
         self.corrections.lock().remove(&self.lives.current(tenant));
         Ok(v1::SetSettingsResponse { setting: Some(setting(given.name, stored)) })
     }
@@ -136,7 +136,7 @@ impl Settings {
         }
         if self.load(tenant).await?.contains_key(&request.name) {
             self.store
-                .change(tenant, |all| {
+                .edit_in_place(tenant, |all| {
                     all.settings.remove(&request.name);
                     Ok(())
                 })
@@ -158,8 +158,8 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
         let why = format!("the value of the setting has {bytes} bytes; {VALUE_BYTES_MAX} are allowed");
         return Err(StatusError::invalid_argument(why));
     }
-    if setting.name.starts_with(OWN_CODE_SETTING) {
-        StackFilter::parse_correction(&setting.value)?;
+    if setting.name.starts_with(OWN_CODE_SETTING_PREFIX) {
+        StackFilter::parse_code_origin_overrides(&setting.value)?;
     }
     let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
     if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {

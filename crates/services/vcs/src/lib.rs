@@ -14,4 +14,4 @@ mod error;
 
 pub use config::VcsConfig;
 pub use error::VcsError;
-pub use service::{Vcs, VcsDeps};
+pub use service::{SourceCodeService, SourceCodeServiceDeps};

@@ -28,9 +28,9 @@ const CODE_BYTES_MAX: usize = 1024;
 /// A proxy that terminates TLS reports the original scheme in this header.
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
-/// The dependencies of [`Vcs`].
+/// The dependencies of [`SourceCodeService`].
 #[derive(Clone, Debug)]
-pub struct VcsDeps {
+pub struct SourceCodeServiceDeps {
     /// The clock that decides when sessions expire.
     pub clock: SharedClock,
     /// Where metrics are registered.
@@ -39,7 +39,7 @@ pub struct VcsDeps {
 
 /// The source code service. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Vcs {
+pub struct SourceCodeService {
     enabled: Option<EnabledVcs>,
 }
 
@@ -51,9 +51,9 @@ struct EnabledVcs {
     clock: SharedClock,
 }
 
-impl Vcs {
+impl SourceCodeService {
     /// Creates the service for the configured GitHub App. Without an app, every method responds with `unimplemented`.
-    pub fn new(config: &VcsConfig, deps: VcsDeps) -> Result<Self, VcsError> {
+    pub fn new(config: &VcsConfig, deps: SourceCodeServiceDeps) -> Result<Self, VcsError> {
         if !config.is_enabled()? {
             return Ok(Self { enabled: None });
         }
@@ -69,7 +69,7 @@ impl Vcs {
     }
 
     /// Returns the RPC methods for the public port.
-    pub fn rpc(&self) -> RpcRouter {
+    pub fn rpc_routes(&self) -> RpcRouter {
         let app = self.clone();
         let log_in = self.clone();
         let renew = self.clone();
@@ -129,7 +129,7 @@ impl EnabledVcs {
         context: &RequestContext,
         request: v1::GithubLoginRequest,
     ) -> Result<Reply<v1::GithubLoginResponse>, StatusError> {
-        let tenant = context.tenants.exactly_one(FEATURE_NAME)?;
+        let tenant = context.tenants.single_for_read(FEATURE_NAME)?;
         let code = request.authorization_code;
         if code.is_empty() || code.len() > CODE_BYTES_MAX {
             return Err(StatusError::invalid_argument(
@@ -235,7 +235,7 @@ impl EnabledVcs {
     }
 
     fn session<'a>(&self, context: &'a RequestContext) -> Result<(&'a TenantId, Session), StatusError> {
-        let tenant = context.tenants.exactly_one(FEATURE_NAME)?;
+        let tenant = context.tenants.single_for_read(FEATURE_NAME)?;
         let sealed = session::from_headers(&context.headers)?;
         let opened = self.sealer.open(tenant, sealed)?;
         Ok((tenant, opened.ok_or_else(|| unauthenticated("the session does not belong to this tenant: log in again"))?))

@@ -36,19 +36,19 @@ pub fn admin_routes() -> Router {
 }
 
 /// Returns the route that redirects from the root of the admin port to the admin UI.
-pub fn admin_root() -> Router {
+pub fn admin_redirect_route() -> Router {
     Router::new().route("/", get(async || (StatusCode::FOUND, [(header::LOCATION, "admin")])))
 }
 
 /// Returns the routes of the static assets that both the web UI and the admin UI load.
-pub fn file_routes() -> Router {
+pub fn static_asset_routes() -> Router {
     Router::new()
         .route("/icon.svg", get(async |headers: HeaderMap| serve_file("icon.svg", &headers)))
         .route("/assets/{*name}", get(asset))
 }
 
 /// Whether the web UI was embedded when this binary was compiled.
-pub fn is_built() -> bool {
+pub fn is_web_ui_embedded() -> bool {
     File::find(FILES, "index.html").is_some()
 }
 

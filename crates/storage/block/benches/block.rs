@@ -36,7 +36,7 @@ fn identity() -> BlockIdentity {
 /// power law.
 fn partition(factor: usize) -> PartitionRows {
     let mut random = StdRng::seed_from_u64(1);
-    let mut frame = FrameBuilder::cpu("bench").group(&[]);
+    let mut frame = FrameBuilder::cpu("bench").start_series(&[]);
     for number in 0..5_000 {
         let depth = random.random_range(5..25);
         let stack: Vec<String> =
@@ -45,7 +45,7 @@ fn partition(factor: usize) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame.build(), &mut stacks);
+    table.intern_frame(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|number| series(number, PROFILES * factor, &stacks, &mut random)).collect();
     PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }

@@ -8,32 +8,32 @@ use serde::{Deserialize, Serialize};
 
 /// The times from `first_ns` to `last_ns`, both inclusive, in Unix nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Period {
+pub struct TimePeriod {
     /// The earliest time.
     pub first_ns: i64,
     /// The latest time.
     pub last_ns: i64,
 }
 
-impl Default for Period {
+impl Default for TimePeriod {
     fn default() -> Self {
         Self::ALWAYS
     }
 }
 
-impl Period {
+impl TimePeriod {
     /// The unbounded period, which contains every timestamp.
     pub const ALWAYS: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
 
     /// Splits the whole timeline into consecutive periods. Each timestamp in `cuts`, which must be ascending, begins a
     /// new period.
-    pub fn divide(cuts: &[i64]) -> Vec<Self> {
+    pub fn split_timeline_at(cuts: &[i64]) -> Vec<Self> {
         let lasts = cuts.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
         [i64::MIN].iter().chain(cuts).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
     }
 
     /// Whether the period is unbounded, and so contains every timestamp.
-    pub fn is_always(&self) -> bool {
+    pub fn is_unbounded(&self) -> bool {
         *self == Self::ALWAYS
     }
 
@@ -57,14 +57,14 @@ pub struct LogRange {
     pub to: u64,
     /// The range includes only rows with a timestamp in this period. In blocks before version 3, the period is always
     /// unbounded.
-    #[serde(default, skip_serializing_if = "Period::is_always")]
-    pub period: Period,
+    #[serde(default, skip_serializing_if = "TimePeriod::is_unbounded")]
+    pub period: TimePeriod,
 }
 
 impl LogRange {
     /// Creates a range with all rows of the segments `from < seq <= to`, regardless of their timestamps.
     pub fn new(log: impl Into<String>, from: u64, to: u64) -> Self {
-        Self { log: log.into(), from, to, period: Period::ALWAYS }
+        Self { log: log.into(), from, to, period: TimePeriod::ALWAYS }
     }
 
     /// Whether the two ranges have rows in common.
@@ -76,7 +76,7 @@ impl LogRange {
     }
 
     /// Returns the part of the range that is in `period`.
-    pub fn during(&self, period: Period) -> Option<Self> {
+    pub fn restrict_to_period(&self, period: TimePeriod) -> Option<Self> {
         Some(Self { period: self.period.intersect(period)?, ..self.clone() })
     }
 
@@ -88,16 +88,16 @@ impl LogRange {
         // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `hole` leaves up to four parts.
         // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: hole.from.max(self.from), to: hole.to.min(self.to), ..self.clone() };
-        let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| Period { last_ns, ..Period::ALWAYS });
-        let later = hole.period.last_ns.checked_add(1).map(|first_ns| Period { first_ns, ..Period::ALWAYS });
-        let other_times = earlier.into_iter().chain(later).filter_map(|period| common.during(period));
+        let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
+        let later = hole.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
+        let other_times = earlier.into_iter().chain(later).filter_map(|period| common.restrict_to_period(period));
         let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
     }
 
     /// Merges adjacent or overlapping ranges. It first merges ranges with the same log segments whose time periods touch. It then merges
     /// ranges with the same time period whose segments touch.
-    pub fn join(mut ranges: Vec<Self>) -> Vec<Self> {
+    pub fn merge_touching(mut ranges: Vec<Self>) -> Vec<Self> {
         ranges.sort_by(|a, b| (&a.log, a.from, a.to, a.period).cmp(&(&b.log, b.from, b.to, b.period)));
         ranges.dedup_by(|next, last| {
             let touches = (&last.log, last.from, last.to) == (&next.log, next.from, next.to)
@@ -155,21 +155,23 @@ mod tests {
     fn touching_ranges_of_a_log_become_one() {
         let range = LogRange::new;
         let ranges = vec![range("b", 5, 9), range("a", 10, 20), range("a", 0, 4), range("a", 4, 7), range("b", 5, 9)];
-        assert_eq!(LogRange::join(ranges), [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]);
+        assert_eq!(LogRange::merge_touching(ranges), [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]);
     }
 
     #[test]
     fn a_hole_and_the_rest_hold_each_row_once() {
         let whole = LogRange::new("a", 0, 6);
-        for period in Period::divide(&[2, 4]) {
+        for period in TimePeriod::split_timeline_at(&[2, 4]) {
             let hole = LogRange { period, ..LogRange::new("a", 1, 3) };
             let parts = [whole.clone().without(&hole), vec![hole]].concat();
             for (seq, time) in (0..6).flat_map(|seq| (0..6).map(move |time| (seq, time))) {
-                let row =
-                    LogRange { period: Period { first_ns: time, last_ns: time }, ..LogRange::new("a", seq, seq + 1) };
+                let row = LogRange {
+                    period: TimePeriod { first_ns: time, last_ns: time },
+                    ..LogRange::new("a", seq, seq + 1)
+                };
                 assert_eq!(parts.iter().filter(|part| part.overlaps(&row)).count(), 1, "{row:?}");
             }
-            assert_eq!(LogRange::join(parts), std::slice::from_ref(&whole));
+            assert_eq!(LogRange::merge_touching(parts), std::slice::from_ref(&whole));
         }
     }
 }

@@ -11,18 +11,18 @@ use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
 
-pub use crate::log_range::{LogRange, LogRanges, Period};
+pub use crate::log_range::{LogRange, LogRanges, TimePeriod};
 use crate::shard::Shard;
-use crate::summary::{NameFilter, Summary};
+use crate::summary::{BlockNameBloomFilter, BlockSummary};
 
 /// The first version of the block format, which every release can read. Ingesters write blocks in this version.
-pub const VERSION: u32 = 1;
+pub const FIRST_BLOCK_VERSION: u32 = 1;
 /// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
-pub const VERSION_SHARDS: u32 = 2;
-/// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`Period`].
-pub const VERSION_PERIODS: u32 = 3;
+pub const BLOCK_VERSION_WITH_SHARDS: u32 = 2;
+/// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`TimePeriod`].
+pub const BLOCK_VERSION_WITH_PERIODS: u32 = 3;
 /// The highest version of the block format that this release can read.
-pub const VERSION_MAX: u32 = VERSION_PERIODS;
+pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_PERIODS;
 /// Name of the metadata file in the block's folder.
 pub const META_FILE: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
@@ -35,18 +35,18 @@ const PREFIX: &str = "{\"crc32c\":\"";
 
 /// The labels that are always kept when profiles are replaced by hourly sums. They identify the service and the kind of
 /// measurement.
-pub const LABELS_OF_ALL_SUMS: [&str; 11] = [
+pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
     label_name::SERVICE_NAME_PRIVATE,
     label_name::NAME,
     label_name::PROFILE_TYPE,
-    label_name::TYPE,
-    label_name::UNIT,
+    label_name::SAMPLE_TYPE,
+    label_name::SAMPLE_UNIT,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
-    label_name::EMPTY,
-    label_name::STATES,
-    label_name::SAMPLED,
+    label_name::EMPTY_PROFILE_TYPE,
+    label_name::SNAPSHOT_SAMPLE_TYPES,
+    label_name::STRIPPED_BY_SAMPLING,
 ];
 
 /// Consecutive rows of one table.
@@ -61,7 +61,7 @@ pub struct RowRange {
 /// For each table of a block, the range of rows that belong to one partition (the data of one service).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "names are those of the tables")]
-pub struct PartitionTables {
+pub struct PartitionRowRanges {
     pub series: RowRange,
     pub profiles: RowRange,
     pub samples: RowRange,
@@ -142,13 +142,13 @@ pub struct PartitionMeta {
     pub native_build_ids: Vec<String>,
     /// The partition's rows in each table.
     #[serde(default)]
-    pub tables: PartitionTables,
+    pub tables: PartitionRowRanges,
 }
 
-/// The content of `block.json`, or its [abridged](Self::abridged) form in a catalog. Unknown fields are ignored, but an unknown version is an error.
+/// The content of `block.json`, or its [abridged](Self::abridge_for_catalog) form in a catalog. Unknown fields are ignored, but an unknown version is an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockMeta {
-    /// Format version, see [`VERSION`].
+    /// Format version, see [`FIRST_BLOCK_VERSION`].
     pub version: u32,
     /// The block's id, which is also the name of its folder.
     pub ulid: Ulid,
@@ -165,7 +165,7 @@ pub struct BlockMeta {
     /// The ranges of write-ahead logs that the block covers. They are used to rebuild the catalog.
     pub log_ranges: LogRanges,
     /// The subset of the tenant's services whose rows the block holds.
-    #[serde(default, skip_serializing_if = "Shard::is_whole")]
+    #[serde(default, skip_serializing_if = "Shard::has_all_services")]
     pub shard: Shard,
     /// Whether the merge that produced this block divided its input rows among several blocks, by service or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -176,7 +176,7 @@ pub struct BlockMeta {
     /// Whether the block's rows are hourly sums instead of individual profiles.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_hourly: bool,
-    /// The labels that the block's hourly sums keep in addition to [`LABELS_OF_ALL_SUMS`], sorted. `None` if the labels
+    /// The labels that the block's hourly sums keep in addition to [`LABELS_KEPT_IN_HOURLY_SUMS`], sorted. `None` if the labels
     /// are unknown, or differ between sums.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hourly_labels: Option<Vec<String>>,
@@ -187,7 +187,7 @@ pub struct BlockMeta {
     /// A summary that replaces `partitions` in the catalog's entry if the block has many partitions. It is never
     /// written to `block.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub summary: Option<Summary>,
+    pub summary: Option<BlockSummary>,
     /// The Parquet files.
     #[serde(default)]
     pub files: Vec<FileMeta>,
@@ -203,12 +203,14 @@ pub enum MetaError {
     #[error("invalid JSON: {0}")]
     Json(#[from] serde_json::Error),
     /// The file was written by a newer version of Flamelake.
-    #[error("the block has format version {0}, but this release reads versions up to {VERSION_MAX}: upgrade Flamelake")]
+    #[error(
+        "the block has format version {0}, but this release reads versions up to {BLOCK_VERSION_MAX}: upgrade Flamelake"
+    )]
     Version(u32),
 }
 
 /// Inserts a `crc32c` field at the start of a JSON object. The checksum covers all bytes after that field.
-pub fn with_checksum(json: &[u8]) -> Vec<u8> {
+pub fn add_checksum_to_json(json: &[u8]) -> Vec<u8> {
     let rest = json.strip_prefix(b"{").unwrap_or(json);
     let mut out = format!("{PREFIX}{:08x}\",", crc32c::crc32c(rest)).into_bytes();
     out.extend_from_slice(rest);
@@ -216,7 +218,7 @@ pub fn with_checksum(json: &[u8]) -> Vec<u8> {
 }
 
 /// Verifies the checksum at the start of a JSON object. Returns `None` if the object does not start with a checksum.
-pub fn check_checksum(bytes: &[u8]) -> Option<bool> {
+pub fn has_valid_checksum(bytes: &[u8]) -> Option<bool> {
     let digits = bytes.strip_prefix(PREFIX.as_bytes())?.get(..10)?;
     let rest = &bytes[PREFIX.len() + 10..];
     Some(digits == format!("{:08x}\",", crc32c::crc32c(rest)).as_bytes())
@@ -225,7 +227,7 @@ pub fn check_checksum(bytes: &[u8]) -> Option<bool> {
 impl BlockMeta {
     /// Serialises the metadata as `block.json`.
     pub fn to_json(&self) -> Vec<u8> {
-        with_checksum(&serde_json::to_vec(self).expect("strings, numbers and lists always serialise"))
+        add_checksum_to_json(&serde_json::to_vec(self).expect("strings, numbers and lists always serialise"))
     }
 
     /// Serialises the metadata as `block.json`, with a copy of the footers of the larger files, which saves readers a round trip. `files`
@@ -247,7 +249,7 @@ impl BlockMeta {
             }
         }
         let with_footers = WithFooters { meta: self, footers };
-        with_checksum(&serde_json::to_vec(&with_footers).expect("strings, numbers and lists always serialise"))
+        add_checksum_to_json(&serde_json::to_vec(&with_footers).expect("strings, numbers and lists always serialise"))
     }
 
     /// Returns the footers that are embedded in `block.json`, by file name.
@@ -275,11 +277,11 @@ impl BlockMeta {
         struct Version {
             version: u32,
         }
-        if check_checksum(bytes) != Some(true) {
+        if has_valid_checksum(bytes) != Some(true) {
             return Err(MetaError::Checksum);
         }
         let Version { version } = serde_json::from_slice(bytes)?;
-        if !(VERSION..=VERSION_MAX).contains(&version) {
+        if !(FIRST_BLOCK_VERSION..=BLOCK_VERSION_MAX).contains(&version) {
             return Err(MetaError::Version(version));
         }
         Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
@@ -289,14 +291,14 @@ impl BlockMeta {
     /// series without the label may still contain profiles that had it.
     pub fn may_lack_label(&self, name: &str) -> bool {
         self.is_hourly
-            && !LABELS_OF_ALL_SUMS.contains(&name)
-            && ![label_name::HOURLY, label_name::TENANT_ID].contains(&name)
+            && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&name)
+            && ![label_name::HOURLY_SUM_WEIGHT, label_name::TENANT_ID].contains(&name)
             && !self.hourly_labels.iter().flatten().any(|kept| kept == name)
     }
 
     /// Like [`may_lack_label`](Self::may_lack_label) for the label that `matcher` tests. It is false if the matcher accepts every value,
     /// because a dropped label then makes no difference.
-    pub fn may_lack_label_of(&self, matcher: &Matcher) -> bool {
+    pub fn may_lack_label_of_matcher(&self, matcher: &Matcher) -> bool {
         self.may_lack_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }
 
@@ -306,24 +308,24 @@ impl BlockMeta {
     }
 
     /// Number of distinct services.
-    pub fn services(&self) -> usize {
+    pub fn service_count(&self) -> usize {
         self.summary.as_ref().map_or_else(|| self.service_names().len(), |summary| summary.services)
     }
 
     /// Number of profiles.
-    pub fn profiles(&self) -> u64 {
+    pub fn profile_count(&self) -> u64 {
         self.summary.as_ref().map_or_else(|| self.sum(|part| part.profiles), |summary| summary.profiles)
     }
 
     /// Number of samples.
-    pub fn samples(&self) -> u64 {
+    pub fn sample_count(&self) -> u64 {
         self.summary.as_ref().map_or_else(|| self.sum(|part| part.samples), |summary| summary.samples)
     }
 
     /// Returns a shorter copy of the metadata for the catalog, without the list of files. If the block has more than
     /// `partitions_max` partitions, a summary replaces them.
     #[must_use]
-    pub fn abridged(&self, partitions_max: usize) -> Self {
+    pub fn abridge_for_catalog(&self, partitions_max: usize) -> Self {
         let (partitions, summary) = match self.partitions.len() > partitions_max {
             true => (Vec::new(), Some(self.summarise())),
             false => (self.partitions.clone(), self.summary.clone()),
@@ -335,7 +337,7 @@ impl BlockMeta {
         Self { tenant, log_ranges, sources, partitions, summary, hourly_labels, files: Vec::new(), ..*self }
     }
 
-    fn summarise(&self) -> Summary {
+    fn summarise(&self) -> BlockSummary {
         let pairs = self
             .partitions
             .iter()
@@ -351,14 +353,14 @@ impl BlockMeta {
         }
         let services = Vec::from_iter(self.service_names());
         let types = Vec::from_iter(types);
-        Summary {
+        BlockSummary {
             partitions: self.partitions.len(),
             services: services.len(),
             types: types.len(),
             profiles: self.sum(|part| part.profiles),
             samples: self.sum(|part| part.samples),
             digest: format!("{:032x}", digest.digest128()),
-            filter: NameFilter::new(&services, &types),
+            filter: BlockNameBloomFilter::new(&services, &types),
         }
     }
 

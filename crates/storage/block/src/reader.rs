@@ -24,22 +24,22 @@ use std::sync::{Arc, OnceLock};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{READ_AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds};
+pub use self::ahead::{READ_AHEAD_BYTES_MAX, ReadAheadGuard, ReadRequirements, SampleReadMode};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
-pub use self::samples_ahead::SamplePlan;
+pub use self::samples_ahead::SampleFetchPlan;
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
 use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
-use crate::sums::PushRow;
+use crate::sums::PushSummaryRow;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
@@ -136,7 +136,7 @@ struct PartitionCache {
 }
 
 /// The lazily decoded rows of one section of the table `pushes`.
-type PushSection = OnceCell<Box<[PushRow]>>;
+type PushSection = OnceCell<Box<[PushSummaryRow]>>;
 
 impl BlockReader {
     /// Opens a block by reading and validating its `block.json`. The Parquet files are read later, on demand.
@@ -210,7 +210,7 @@ impl BlockReader {
     }
 
     /// Whether the series of a partition are cached, so that [`series`](Self::series) sends no request.
-    pub fn has_series(&self, part: u16) -> bool {
+    pub fn are_series_cached(&self, part: u16) -> bool {
         self.kept(part).is_ok_and(|kept| kept.series.initialized())
     }
 
@@ -260,7 +260,7 @@ impl BlockReader {
 
     /// Whether the samples of a partition may have span or trace ids.
     #[boxed]
-    pub async fn has_ids(&self, part: u16) -> Result<bool, ReadError> {
+    pub async fn may_have_span_or_trace_ids(&self, part: u16) -> Result<bool, ReadError> {
         let rows = self.rows(part, Table::Samples)?;
         if rows.is_empty() {
             return Ok(false);
@@ -307,7 +307,7 @@ impl BlockReader {
     }
 
     /// Drops the cached data of one partition. Meant for callers that scan a block once.
-    pub fn forget(&mut self, part: u16) {
+    pub fn evict_partition(&mut self, part: u16) {
         let Some(kept) = self.partitions.get_mut(part as usize).map(std::mem::take) else { return };
         let samples = kept.samples.memory_bytes() + kept.sums.memory_bytes();
         let location_table = kept
@@ -530,7 +530,7 @@ impl BlockReader {
             samples.multiply(rows.clone(), index.map_or(1, |index| index.scale(piece.series)));
             samples.emit(piece.series, piece.profiles, rows, sink);
             if since_pause >= STEPS_BETWEEN_PAUSES {
-                pause().await;
+                yield_to_other_tasks().await;
                 since_pause = 0;
             }
         }

@@ -50,7 +50,7 @@ impl Shard {
     }
 
     /// Returns the length of the hash prefix in bits.
-    pub fn bits(self) -> u8 {
+    pub fn prefix_bits(self) -> u8 {
         self.bits
     }
 
@@ -60,7 +60,7 @@ impl Shard {
     }
 
     /// Whether this is the shard of all services.
-    pub fn is_whole(&self) -> bool {
+    pub fn has_all_services(&self) -> bool {
         self.bits == 0
     }
 

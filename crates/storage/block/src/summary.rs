@@ -15,7 +15,7 @@ const TYPE_SEED: u64 = 2;
 
 /// The totals of a block's partitions, and a Bloom filter of their service names and profile types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Summary {
+pub struct BlockSummary {
     /// Number of partitions.
     pub partitions: usize,
     /// Number of distinct services.
@@ -30,16 +30,16 @@ pub struct Summary {
     /// and profile types.
     pub digest: String,
     /// A Bloom filter of the block's service names and profile types.
-    pub filter: NameFilter,
+    pub filter: BlockNameBloomFilter,
 }
 
 /// A Bloom filter of service names and profile types. It matches every name that it was built from, and has few false
 /// positives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct NameFilter(Box<[u8]>);
+pub struct BlockNameBloomFilter(Box<[u8]>);
 
-impl NameFilter {
+impl BlockNameBloomFilter {
     pub(crate) fn new(services: &[&str], types: &[&str]) -> Self {
         let mut filter = Self(vec![0; ((services.len() + types.len()) * BITS_PER_NAME).div_ceil(8).max(8)].into());
         for (names, seed) in [(services, SERVICE_SEED), (types, TYPE_SEED)] {
@@ -58,12 +58,12 @@ impl NameFilter {
     }
 
     /// Whether the block may hold the profile type.
-    pub fn may_have_type(&self, id: &str) -> bool {
+    pub fn may_have_profile_type(&self, id: &str) -> bool {
         self.accepts(id, TYPE_SEED)
     }
 
     /// Returns the size of the filter in bytes.
-    pub fn bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         self.0.len()
     }
 
@@ -81,7 +81,7 @@ fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + 
     (0..PROBES).map(move |probe| ((first + probe * step) % (bytes as u64 * 8)) as usize)
 }
 
-impl TryFrom<String> for NameFilter {
+impl TryFrom<String> for BlockNameBloomFilter {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -92,8 +92,8 @@ impl TryFrom<String> for NameFilter {
     }
 }
 
-impl From<NameFilter> for String {
-    fn from(filter: NameFilter) -> Self {
+impl From<BlockNameBloomFilter> for String {
+    fn from(filter: BlockNameBloomFilter) -> Self {
         BASE64.encode(filter.0)
     }
 }
@@ -107,16 +107,16 @@ mod tests {
         let names: Vec<String> = (0..10_200).map(|number| format!("service-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let (own, others) = names.split_at(200);
-        let filter = NameFilter::try_from(String::from(NameFilter::new(own, &["cpu"]))).unwrap();
-        assert!(own.iter().all(|name| filter.may_have_service(name)) && filter.may_have_type("cpu"));
+        let filter = BlockNameBloomFilter::try_from(String::from(BlockNameBloomFilter::new(own, &["cpu"]))).unwrap();
+        assert!(own.iter().all(|name| filter.may_have_service(name)) && filter.may_have_profile_type("cpu"));
         assert!(others.iter().filter(|name| filter.may_have_service(name)).count() < 200);
-        assert!(NameFilter::try_from(String::new()).is_err());
+        assert!(BlockNameBloomFilter::try_from(String::new()).is_err());
     }
 
     /// The encoding of the filter must never change. Otherwise, filters that are already stored would hide blocks from
     /// queries.
     #[test]
     fn the_stored_form_stays() {
-        assert_eq!(String::from(NameFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");
+        assert_eq!(String::from(BlockNameBloomFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, Fields, Schema, SchemaRef};
 
-use crate::meta::{PartitionTables, RowRange};
+use crate::meta::{PartitionRowRanges, RowRange};
 
 /// A table of a block. Each table is one Parquet file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Table {
     }
 
     /// Returns a partition's rows in this table.
-    pub(crate) fn rows(self, tables: &PartitionTables) -> RowRange {
+    pub(crate) fn rows(self, tables: &PartitionRowRanges) -> RowRange {
         match self {
             Self::Series => tables.series,
             Self::Profiles => tables.profiles,
@@ -104,7 +104,7 @@ impl Table {
     }
 
     /// Sets a partition's rows in this table.
-    pub(crate) fn set_rows(self, tables: &mut PartitionTables, rows: RowRange) {
+    pub(crate) fn set_rows(self, tables: &mut PartitionRowRanges, rows: RowRange) {
         match self {
             Self::Series => tables.series = rows,
             Self::Profiles => tables.profiles = rows,

@@ -38,12 +38,12 @@ async fn verify_file(bucket: &Bucket, tenant: &TenantId, meta: &BlockMeta, file:
     if bytes.len() as u64 != file.bytes {
         return Some(format!("{name}: the file has {} bytes instead of {}", bytes.len(), file.bytes));
     }
-    verify_piece(file, 0, &bytes)
+    find_checksum_mismatch(file, 0, &bytes)
 }
 
 /// Verifies the checksums of a part of a file, and returns a description of the first mismatch. The part begins at
 /// `offset`, and must consist of whole checksum chunks.
-pub fn verify_piece(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<String> {
+pub fn find_checksum_mismatch(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<String> {
     let name = &file.name;
     let chunk = file.checksum_chunk_bytes;
     match checksum::verify(bytes, offset, chunk, &file.crc32c) {

@@ -29,16 +29,16 @@ use self::pushes::summarise_pushes;
 use self::rollups::RollupWriter;
 use self::rows::SeriesWriter;
 use self::service_rollups::ServiceRollups;
-pub use self::spool::PART_BYTES;
+pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
 use crate::meta::{
-    BlockMeta, LogRange, META_FILE, PartitionMeta, PartitionTables, RowRange, Ulid, VERSION, VERSION_PERIODS,
-    VERSION_SHARDS,
+    BLOCK_VERSION_WITH_PERIODS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION, LogRange, META_FILE,
+    PartitionMeta, PartitionRowRanges, RowRange, Ulid,
 };
 use crate::partition::PartitionStream;
 use crate::shard::Shard;
-use crate::sums::PROFILES_MIN;
+use crate::sums::PROFILES_MIN_FOR_SUMS;
 use crate::table::{TABLES, Table};
 
 /// The metadata of a block that cannot be derived from its rows.
@@ -59,7 +59,7 @@ pub struct BlockIdentity {
 /// The additional metadata of a block of format version 2 or later. It says which subset of the services (shard) the block holds, and how
 /// the block was derived from the merged blocks.
 #[derive(Clone, Debug)]
-pub struct ShardIdentity {
+pub struct ShardMetadata {
     /// The subset of the tenant's services that the block holds.
     pub shard: Shard,
     /// Whether the rows of the source blocks were divided among several blocks. See [`BlockMeta::is_split`].
@@ -78,7 +78,7 @@ pub struct ShardIdentity {
 pub struct FinishedBlock {
     /// The content of `block.json`.
     pub meta: BlockMeta,
-    /// Name and content of each file, in upload order. Parts that were already [taken](BlockWriter::take_parts) are not included.
+    /// Name and content of each file, in upload order. Parts that were already [taken](BlockWriter::take_upload_parts) are not included.
     pub files: Vec<(String, Bytes)>,
 }
 
@@ -339,11 +339,11 @@ impl BlockWriter {
 
     /// Writes the tables that sum up the whole service, if the partition has enough profiles. Their files are created only when a
     /// partition needs them, so a small tenant causes no extra requests to the bucket.
-    fn write_sums(&mut self, part: u16, rows: &mut SeriesWriter) -> Result<PartitionTables, WriteError> {
-        let mut tables = PartitionTables::default();
+    fn write_sums(&mut self, part: u16, rows: &mut SeriesWriter) -> Result<PartitionRowRanges, WriteError> {
+        let mut tables = PartitionRowRanges::default();
         let Some(rollups) = rows.service_rollups.take() else { return Ok(tables) };
         let profiles = rows.profiles();
-        if profiles.iter().map(|(_, own)| own.len() as u64).sum::<u64>() < PROFILES_MIN {
+        if profiles.iter().map(|(_, own)| own.len() as u64).sum::<u64>() < PROFILES_MIN_FOR_SUMS {
             return Ok(tables);
         }
         if let Some((rollups, step_s)) = rollups.finish() {
@@ -367,8 +367,8 @@ impl BlockWriter {
     }
 
     /// Takes the parts of files that are ready for a multipart upload. Each item is a file name and the next
-    /// [`PART_BYTES`] bytes of that file.
-    pub fn take_parts(&mut self) -> Vec<(String, Bytes)> {
+    /// [`UPLOAD_PART_BYTES`] bytes of that file.
+    pub fn take_upload_parts(&mut self) -> Vec<(String, Bytes)> {
         let of_table = |writer: &mut TableWriter| {
             let name = writer.table().file_name();
             writer.take_parts().into_iter().map(move |part| (name.clone(), part))
@@ -386,7 +386,7 @@ impl BlockWriter {
     pub fn finish_with_shard(
         self,
         identity: BlockIdentity,
-        shard: Option<ShardIdentity>,
+        shard: Option<ShardMetadata>,
     ) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
         let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);
@@ -404,10 +404,10 @@ impl BlockWriter {
         let meta = BlockMeta {
             // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
-                _ if identity.log_ranges.iter().any(|range| !range.period.is_always()) => VERSION_PERIODS,
-                Some(ShardIdentity { is_hourly: true, .. }) => VERSION_PERIODS,
-                Some(_) => VERSION_SHARDS,
-                None => VERSION,
+                _ if identity.log_ranges.iter().any(|range| !range.period.is_unbounded()) => BLOCK_VERSION_WITH_PERIODS,
+                Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_PERIODS,
+                Some(_) => BLOCK_VERSION_WITH_SHARDS,
+                None => FIRST_BLOCK_VERSION,
             },
             ulid: identity.ulid,
             tenant: identity.tenant.to_string(),

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, PartitionMeta, PartitionTables, Ulid};
+use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, PartitionMeta, PartitionRowRanges, Ulid};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Shard};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -33,7 +33,7 @@ fn block(number: u64, services: usize) -> BlockMeta {
         series: 50,
         profiles: 3_000,
         samples: 300_000,
-        tables: PartitionTables::default(),
+        tables: PartitionRowRanges::default(),
     };
     let file = |number: usize| FileMeta {
         name: format!("file-{number}.parquet"),
@@ -80,7 +80,7 @@ async fn measure_shards(ingesters: u64) {
     let all = block(0, 10_000);
     let of_shard = |shard: Shard| {
         let own = all.partitions.iter().filter(|part| shard.contains(Shard::for_service(&part.service_name)));
-        BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridged(0)
+        BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridge_for_catalog(0)
     };
     let shards: Vec<BlockMeta> = Shard::WHOLE.split(6).map(of_shard).collect();
     for day in 0..395 {
@@ -94,7 +94,7 @@ async fn measure_shards(ingesters: u64) {
         let commit = Commit { add: (0..).zip(&shards).map(entry).collect(), ..Commit::default() };
         writer.commit(&tenant, commit).await.expect("valid");
     }
-    writer.checkpoint(&tenant).await.expect("memory");
+    writer.checkpoint_newest_state(&tenant).await.expect("memory");
     // Keep the writer alive. Otherwise the reader would reuse its freed memory, and the measurement would be too low.
     let objects = bucket.list("tenants/").await.expect("memory");
     let checkpoint = objects.iter().map(|object| object.bytes).max().unwrap_or(0);

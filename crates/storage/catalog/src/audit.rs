@@ -26,10 +26,10 @@ use flamelake_model::TenantId;
 use futures::future::BoxFuture;
 
 use self::classify::AuditInput;
-pub use self::classify::KeepReason;
+pub use self::classify::BlockKeepReason;
 pub(crate) use self::classify::{Audit, GarbageReason};
 use crate::inventory::{Inventory, StoredMeta};
-use crate::ranges::{is_part_of_a_flush, share_rows};
+use crate::ranges::{is_non_final_block_of_flush, share_rows};
 use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
 /// What is known about damage to the sequence of commits (the chain) from which a catalog state was read.
@@ -133,7 +133,7 @@ impl CatalogStore {
         found: &BTreeMap<Ulid, StoredMeta>,
     ) -> Result<Cow<'a, CatalogState>, CatalogError> {
         let all = state.blocks.values().chain(found.values().filter_map(StoredMeta::read));
-        let parts: Vec<_> = all.filter(|meta| is_part_of_a_flush(meta)).collect();
+        let parts: Vec<_> = all.filter(|meta| is_non_final_block_of_flush(meta)).collect();
         let is_beside =
             |meta: &&Arc<BlockMeta>| meta.summary.is_some() && parts.iter().any(|part| share_rows(meta, part));
         let beside = state.blocks.values().filter(is_beside).map(|meta| meta.ulid).collect();

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
-use flamelake_runtime::clock::Moment;
+use flamelake_runtime::clock::DualClockInstant;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 
-use crate::commit::{FORMAT_MAX, Seal, StoredCommit, is_newer};
+use crate::commit::{CATALOG_FORMAT_MAX, Seal, StoredCommit, is_newer};
 use crate::keys::{self, CatalogListing};
 use crate::{CatalogError, CatalogState, CatalogStore};
 
@@ -46,10 +46,10 @@ pub(crate) struct Chain {
     /// stored its result yet.
     pub(crate) seal: Option<Seal>,
     /// When the listing of the catalog's objects was requested from the bucket.
-    pub(crate) listed_at: Moment,
+    pub(crate) listed_at: DualClockInstant,
     /// The last time at which this state was known to be the newest: when a request was sent that found no later version. `None` if no
     /// request confirmed that.
-    pub(crate) confirmed_at: Option<Moment>,
+    pub(crate) confirmed_at: Option<DualClockInstant>,
 }
 
 /// The damage that was found in a chain of commits.
@@ -76,7 +76,7 @@ impl Damage {
 impl CatalogStore {
     pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<CatalogListing, CatalogError> {
         let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
-        self.inner.store_time.observe(&entries);
+        self.inner.store_time.observe_listing(&entries);
         Ok(CatalogListing::from_entries(tenant, entries))
     }
 
@@ -87,9 +87,9 @@ impl CatalogStore {
         commit_ids: &mut CommitIds,
     ) -> Result<Chain, CatalogError> {
         self.inner.metrics.listings.inc();
-        let listed_at = Moment::now(&self.inner.clock);
+        let listed_at = DualClockInstant::now(&self.inner.clock);
         let listed = self.list_catalog(tenant).await?;
-        let requested_at = Moment::now(&self.inner.clock);
+        let requested_at = DualClockInstant::now(&self.inner.clock);
         // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
@@ -232,6 +232,6 @@ fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
 fn newer(key: &str) -> CatalogError {
     CatalogError::Newer {
         key: key.to_owned(),
-        reason: format!("this release reads catalog formats up to {FORMAT_MAX}"),
+        reason: format!("this release reads catalog formats up to {CATALOG_FORMAT_MAX}"),
     }
 }

@@ -10,7 +10,7 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 impl CatalogStore {
     /// Like [`cached`](Self::cached), but does not count as a use. Background jobs that go through all tenants then do not keep idle ones
     /// in the cache.
-    pub fn peek(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
+    pub fn peek_cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cache_for(tenant).peek(tenant)
     }
 
@@ -30,7 +30,7 @@ impl CatalogStore {
     }
 
     /// Returns the earliest time at which the files of a block that was removed from the catalog may be deleted, in Unix milliseconds.
-    pub fn next_destruction_ms(&self, state: &CatalogState) -> Option<i64> {
+    pub fn next_block_deletion_ms(&self, state: &CatalogState) -> Option<i64> {
         let delay_ms = i64::try_from(self.inner.config.delete_delay.as_millis()).unwrap_or(i64::MAX);
         state.removed.values().min().map(|at_ms| at_ms.saturating_add(delay_ms))
     }

@@ -14,7 +14,7 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 const FALLBACK_EVERY: u64 = 16;
 
 impl CatalogStore {
-    /// Whether the compactor should write a [`checkpoint`](Self::checkpoint) for a catalog of format 2. `blocks` is its
+    /// Whether the compactor should write a [`checkpoint_newest_state`](Self::checkpoint_newest_state) for a catalog of format 2. `blocks` is its
     /// number of blocks, and `commits` the number of commits since the last checkpoint.
     pub fn needs_checkpoint(&self, blocks: usize, commits: u64) -> bool {
         self.is_large(blocks) && commits >= self.inner.config.checkpoint_every
@@ -22,7 +22,7 @@ impl CatalogStore {
 
     /// Writes a checkpoint of the newest state, and returns its version.
     #[boxed]
-    pub async fn checkpoint(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
+    pub async fn checkpoint_newest_state(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
         // Check the state against a listing of the bucket, so that no checkpoint is written from cached commits that the bucket has lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;
         if let Some(error) = confirmed.store_error {
@@ -36,7 +36,7 @@ impl CatalogStore {
 
     /// Whether the process that committed this state should also write a checkpoint of it.
     pub(crate) fn is_checkpoint_due(&self, state: &CatalogState) -> bool {
-        let factor = if state.is_format_2() && self.is_large(state.blocks.len()) { FALLBACK_EVERY } else { 1 };
+        let factor = if state.is_format_2_or_later() && self.is_large(state.blocks.len()) { FALLBACK_EVERY } else { 1 };
         state.version.is_multiple_of(self.inner.config.checkpoint_every.max(1).saturating_mul(factor))
     }
 

@@ -4,20 +4,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, Ulid, VERSION_MAX, VERSION_SHARDS, check_checksum, with_checksum};
+use flamelake_block::meta::{
+    BLOCK_VERSION_MAX, BLOCK_VERSION_WITH_SHARDS, BlockMeta, Ulid, add_checksum_to_json, has_valid_checksum,
+};
 use serde::{Deserialize, Serialize};
 
 /// The first catalog format, which every release can read.
 pub(crate) const FORMAT: u32 = 1;
 /// The catalog format that introduced shards (blocks with a subset of a tenant's services), and entries that hold only a part of a block's
 /// metadata.
-pub const FORMAT_SHARDS: u32 = VERSION_SHARDS;
+pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
 /// The lowest catalog format that releases without the admin API cannot read. A catalog is moved to it if a retention is set through that
 /// API, because those releases would ignore the retention.
-pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::VERSION_PERIODS;
+pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_PERIODS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
-pub const FORMAT_MAX: u32 = VERSION_MAX;
+pub const CATALOG_FORMAT_MAX: u32 = BLOCK_VERSION_MAX;
 
 /// A set of changes to a catalog, which are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +48,7 @@ pub struct Commit {
     /// blocks).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
-    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade`](crate::CatalogStore::upgrade).
+    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade_to_format_2`](crate::CatalogStore::upgrade_to_format_2).
     #[serde(skip)]
     pub upgrades: bool,
 }
@@ -118,7 +120,7 @@ impl StoredCommit {
 
     /// Serialises the commit, with a checksum.
     pub fn to_bytes(&self) -> Vec<u8> {
-        with_checksum(&serde_json::to_vec(self).expect("strings and numbers only"))
+        add_checksum_to_json(&serde_json::to_vec(self).expect("strings and numbers only"))
     }
 }
 
@@ -143,28 +145,28 @@ impl Seal {
     }
 
     pub(crate) fn to_bytes(self) -> Vec<u8> {
-        with_checksum(&serde_json::to_vec(&self).expect("numbers only"))
+        add_checksum_to_json(&serde_json::to_vec(&self).expect("numbers only"))
     }
 }
 
 /// Checks the checksum and the format version, so that damaged or newer objects are rejected before their fields are parsed.
 pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     // Objects from early releases have no checksum.
-    if check_checksum(bytes) == Some(false) {
+    if has_valid_checksum(bytes) == Some(false) {
         return Err("the object is truncated or was modified: its checksum differs".to_owned());
     }
     let format = format_of(bytes)?;
-    match (FORMAT..=FORMAT_MAX).contains(&format) {
+    match (FORMAT..=CATALOG_FORMAT_MAX).contains(&format) {
         true => Ok(()),
         false => Err(format!(
-            "the catalog object has format {format}, but this release reads formats up to {FORMAT_MAX}: upgrade Flamelake"
+            "the catalog object has format {format}, but this release reads formats up to {CATALOG_FORMAT_MAX}: upgrade Flamelake"
         )),
     }
 }
 
 /// Whether the object is intact and has a newer format. Such an object is not damaged, and must not trigger a repair.
 pub(crate) fn is_newer(bytes: &[u8]) -> bool {
-    check_checksum(bytes) != Some(false) && format_of(bytes).is_ok_and(|format| format > FORMAT_MAX)
+    has_valid_checksum(bytes) != Some(false) && format_of(bytes).is_ok_and(|format| format > CATALOG_FORMAT_MAX)
 }
 
 fn format_of(bytes: &[u8]) -> Result<u32, String> {

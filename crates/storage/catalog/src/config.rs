@@ -17,7 +17,7 @@ flamelake_config::section! {
         "catalog.checkpoint-every" => pub checkpoint_every: u64 = 64,
         /// Highest storage format to which catalogs and merged blocks are upgraded: 1, 2 or 3. In a cluster, the lowest value of all
         /// members applies. Earlier releases cannot read later formats. Tenants that already have a later format keep it.
-        "catalog.format-max" => pub format_max: u32 = crate::FORMAT_MAX,
+        "catalog.format-max" => pub format_max: u32 = crate::CATALOG_FORMAT_MAX,
         /// How long all cluster members must have supported a new storage format before the first tenant is upgraded to it. Until then, you
         /// can roll back. If the storage is empty at startup, there is no delay.
         "catalog.upgrade-delay" => pub upgrade_delay: Duration = Duration::from_secs(3600),

@@ -11,7 +11,7 @@ use flamelake_runtime::boxed;
 use crate::audit::ChainHealth;
 use crate::chain::{Chain, ChainObject, CommitIds};
 use crate::ranges::RowSet;
-use crate::{CatalogError, CatalogState, CatalogStore, KeepReason, keys};
+use crate::{BlockKeepReason, CatalogError, CatalogState, CatalogStore, keys};
 
 /// An upper bound on the number of commits between two backups. If the version has increased by more, the catalog was
 /// repaired, because a repair skips many versions.
@@ -40,7 +40,7 @@ impl CatalogStore {
     pub async fn read_repaired(
         &self,
         tenant: &TenantId,
-    ) -> Result<(CatalogState, BTreeMap<Ulid, KeepReason>), CatalogError> {
+    ) -> Result<(CatalogState, BTreeMap<Ulid, BlockKeepReason>), CatalogError> {
         for _ in 0..ATTEMPTS_MAX {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -57,10 +57,10 @@ impl CatalogStore {
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
     }
 
-    /// Reads a catalog that [`write_copy`](Self::write_copy) has stored. Returns `None` if the copy is damaged, and a
+    /// Reads a catalog that [`write_backup_copy`](Self::write_backup_copy) has stored. Returns `None` if the copy is damaged, and a
     /// state of version 0 if no copy exists.
     #[boxed]
-    pub async fn read_copy(&self, tenant: &TenantId) -> Result<Option<CatalogState>, CatalogError> {
+    pub async fn read_backup_copy(&self, tenant: &TenantId) -> Result<Option<CatalogState>, CatalogError> {
         let Chain { state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         Ok(damage.is_empty().then_some(state))
     }
@@ -117,7 +117,7 @@ impl CatalogStore {
     /// Stores `state` as the tenant's only checkpoint. No server may be using this bucket, and the files of all blocks
     /// must already be stored.
     #[boxed]
-    pub async fn write_copy(&self, tenant: &TenantId, state: &CatalogState) -> Result<(), CatalogError> {
+    pub async fn write_backup_copy(&self, tenant: &TenantId, state: &CatalogState) -> Result<(), CatalogError> {
         self.inner.bucket.put(&keys::checkpoint(tenant, state.version), state.to_checkpoint().into()).await?;
         let others =
             self.list_catalog(tenant).await?.checkpoints.into_iter().filter(|(version, _)| *version != state.version);
@@ -129,15 +129,15 @@ impl CatalogState {
     /// Converts the state for a backup, by dropping the parts that apply only to the original bucket. These are the entries for write-ahead
     /// logs that may hold unflushed rows, and blocks that queries no longer read.
     #[must_use]
-    pub fn into_copy(self) -> Self {
-        let covered = self.log_ends();
+    pub fn into_backup_copy(self) -> Self {
+        let covered = self.last_flushed_segments();
         let Self { format, version, blocks, lost, .. } = self;
         Self { format, version: version.max(1), blocks, covered, lost, ..Self::default() }
     }
 
     /// Adds a flushed block to a backup copy of the catalog. Also advances the watermarks (the last log positions that are stored in
     /// blocks) to the end of the block's log ranges.
-    pub fn add_flush(&mut self, meta: &Arc<BlockMeta>) {
+    pub fn add_flushed_block(&mut self, meta: &Arc<BlockMeta>) {
         self.insert(meta);
         self.covered.extend(meta.log_ranges.iter().map(|range| (range.log.clone(), range.to)));
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, check_checksum, with_checksum};
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid, add_checksum_to_json, has_valid_checksum};
 use flamelake_block::shard::Shard;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use serde::de::DeserializeOwned;
@@ -11,34 +11,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::DeletePredicate;
 use crate::commit::check_format;
-use crate::ranges::is_part_of_a_flush;
+use crate::ranges::is_non_final_block_of_flush;
 
 /// The format version of the objects that record a delete.
-pub const FORMAT: u32 = 1;
-/// Name of the object that holds the [`Request`].
-pub const REQUEST: &str = "request.json";
-/// Name of the object that holds the [`Fence`], the positions in the write-ahead logs up to which a delete request applies.
-pub const FENCE: &str = "fence.json";
+pub const DELETE_FORMAT_VERSION: u32 = 1;
+/// Name of the object that holds the [`StoredDeleteRequest`].
+pub const REQUEST_FILE: &str = "request.json";
+/// Name of the object that holds the [`DeleteCutoff`], the positions in the write-ahead logs up to which a delete request applies.
+pub const FENCE_FILE: &str = "fence.json";
 /// Name of the object that is written once no block in the catalog contains rows that match the delete request.
-pub const REWRITTEN: &str = "rewritten.json";
+pub const REWRITTEN_FILE: &str = "rewritten.json";
 /// Name of the receipt, the object that reports the completion of a delete request. It is written once the deleted rows are gone from all
 /// stored files, except for the files that the receipt lists.
-pub const RECEIPT: &str = "receipt.json";
+pub const RECEIPT_FILE: &str = "receipt.json";
 /// Prefix of the objects `removed-<block>.json`. There is one for each block that contained matching rows.
-pub const REMOVED: &str = "removed-";
-/// Name of the object that holds the [`UndoRecord`].
-pub const UNDONE: &str = "undone.json";
+pub const REMOVED_FILE_PREFIX: &str = "removed-";
+/// Name of the object that holds the [`DeleteUndoRecord`].
+pub const UNDONE_FILE: &str = "undone.json";
 /// Prefix of the objects `emptied-<block>.json`. There is one for each block that had no rows left after the delete.
-pub const EMPTIED: &str = "emptied-";
+pub const EMPTIED_FILE_PREFIX: &str = "emptied-";
 
 /// Returns the folder that has one subfolder per delete of the tenant.
-pub fn folder(tenant: &TenantId) -> String {
+pub fn deletes_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/deletes/")
 }
 
 /// A request to delete profiles, as it is stored after it was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
+pub struct StoredDeleteRequest {
     format: u32,
     /// The id of the delete.
     pub id: Ulid,
@@ -55,12 +55,20 @@ pub struct Request {
     pub end_ms: i64,
 }
 
-impl Request {
+impl StoredDeleteRequest {
     /// Creates a request in the current format. `selector` is the text from which the predicate was parsed.
     pub fn new(id: Ulid, at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
-        Self { format: FORMAT, id, at_ms, selector, profile_type, start_ms: range.start().0, end_ms: range.end().0 }
+        Self {
+            format: DELETE_FORMAT_VERSION,
+            id,
+            at_ms,
+            selector,
+            profile_type,
+            start_ms: range.start().0,
+            end_ms: range.end().0,
+        }
     }
 
     /// Parses the request into the predicate that selects the rows to delete.
@@ -74,7 +82,7 @@ impl Request {
 /// The position in each write-ahead log at which a delete request began, also called its *fence*. The delete applies to the rows up to
 /// these positions, and not to rows that were pushed later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fence {
+pub struct DeleteCutoff {
     format: u32,
     /// When these log positions were recorded, in Unix milliseconds.
     pub at_ms: i64,
@@ -82,11 +90,11 @@ pub struct Fence {
     pub(crate) logs: BTreeMap<String, u64>,
 }
 
-impl Fence {
+impl DeleteCutoff {
     /// Records the log positions up to which a delete request applies. For each write-ahead log, `logs` has the last segment that is stored
     /// in blocks, according to the catalog at `version`.
     pub fn new(at_ms: i64, version: u64, logs: BTreeMap<String, u64>) -> Self {
-        Self { format: FORMAT, at_ms, version, logs }
+        Self { format: DELETE_FORMAT_VERSION, at_ms, version, logs }
     }
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
@@ -124,7 +132,7 @@ pub struct EmptiedBlock {
     /// The ranges of write-ahead logs that the block covered.
     pub log_ranges: Vec<LogRange>,
     /// The subset of the tenant's services that the block held.
-    #[serde(default, skip_serializing_if = "Shard::is_whole")]
+    #[serde(default, skip_serializing_if = "Shard::has_all_services")]
     pub shard: Shard,
 }
 
@@ -133,9 +141,9 @@ impl EmptiedBlock {
     pub fn new(block: &BlockMeta, result: Ulid) -> Self {
         // If one flush wrote several blocks, they all have the same log ranges. Do not record the ranges then, because the rows of the
         // other blocks would look deleted too.
-        let log_ranges = if is_part_of_a_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
-        let is_plain = block.shard.is_whole() && log_ranges.iter().all(|range| range.period.is_always());
-        let format = if is_plain { FORMAT } else { block.version };
+        let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
+        let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
+        let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };
         Self { format, block: block.ulid, result, log_ranges, shard: block.shard }
     }
 
@@ -147,7 +155,7 @@ impl EmptiedBlock {
 
 /// A stored record that an operator has undone a delete by restoring its rows from a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UndoRecord {
+pub struct DeleteUndoRecord {
     format: u32,
     /// When the rows were restored, in Unix milliseconds.
     pub at_ms: i64,
@@ -155,31 +163,31 @@ pub struct UndoRecord {
     pub snapshot_at_ms: i64,
 }
 
-impl UndoRecord {
+impl DeleteUndoRecord {
     /// Creates a record in the current format. Both times are in Unix milliseconds.
     pub fn new(at_ms: i64, snapshot_at_ms: i64) -> Self {
-        Self { format: FORMAT, at_ms, snapshot_at_ms }
+        Self { format: DELETE_FORMAT_VERSION, at_ms, snapshot_at_ms }
     }
 }
 
 /// Returns the stored form of an object, which begins with its checksum.
-pub fn encode(object: &impl Serialize) -> Vec<u8> {
-    with_checksum(&serde_json::to_vec(object).expect("strings and numbers only"))
+pub fn encode_with_checksum(object: &impl Serialize) -> Vec<u8> {
+    add_checksum_to_json(&serde_json::to_vec(object).expect("strings and numbers only"))
 }
 
 /// Verifies and decodes a stored object. It never panics, whatever the input.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn verify_and_decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,
     }
-    if check_checksum(bytes) != Some(true) {
+    if has_valid_checksum(bytes) != Some(true) {
         return Err("the object is truncated or was modified: its checksum differs".to_owned());
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    if format != FORMAT {
+    if format != DELETE_FORMAT_VERSION {
         return Err(format!(
-            "the record of a delete request has format {format}, but this release reads only format {FORMAT}"
+            "the record of a delete request has format {format}, but this release reads only format {DELETE_FORMAT_VERSION}"
         ));
     }
     serde_json::from_slice(bytes).map_err(|error| error.to_string())

@@ -8,7 +8,7 @@ use flamelake_block::shard::Shard;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 
-use crate::ranges::is_part_of_a_flush;
+use crate::ranges::is_non_final_block_of_flush;
 
 /// Maximum number of partitions (the per-service parts of a block) that a catalog entry lists in full. Queries of small tenants can thus be
 /// planned without reading `block.json`. It does not apply to shards, which are blocks with only a hash range of the services.
@@ -17,25 +17,25 @@ const LISTED_PARTITIONS_MAX: usize = 16;
 /// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is
 /// already in this form is returned unchanged.
 pub(crate) fn to_catalog_entry(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
-    let partitions_max = match meta.shard.is_whole() {
+    let partitions_max = match meta.shard.has_all_services() {
         // A large flush writes several blocks for the same range of the write-ahead log. A catalog repair can tell them apart only by their
         // services, so keep the whole list of partitions.
-        true if is_part_of_a_flush(meta) => usize::MAX,
+        true if is_non_final_block_of_flush(meta) => usize::MAX,
         true => LISTED_PARTITIONS_MAX,
         false => 0,
     };
     if meta.files.is_empty() && meta.partitions.len() <= partitions_max {
         return Arc::clone(meta);
     }
-    Arc::new(meta.abridged(partitions_max))
+    Arc::new(meta.abridge_for_catalog(partitions_max))
 }
 
 /// The service names to which a label selector is restricted. Each name comes with its shard, which is derived from the hash of the name.
 /// The list is `None` if the selector does not name its services literally.
 #[derive(Debug)]
-pub struct NamedServices<'a>(Option<Vec<(&'a str, Shard)>>);
+pub struct SelectorServices<'a>(Option<Vec<(&'a str, Shard)>>);
 
-impl<'a> NamedServices<'a> {
+impl<'a> SelectorServices<'a> {
     /// Extracts the service names from a matcher such as `service_name="a"` or `service_name=~"a|b"`.
     pub fn from_selector(selector: &'a Selector) -> Self {
         let is_literal = |c: char| c.is_alphanumeric() || "|_-/:".contains(c);
@@ -51,7 +51,7 @@ impl<'a> NamedServices<'a> {
 
     /// Whether the block may contain one of the services. This checks the block's shard (the range of service hashes that it holds) and its
     /// Bloom filter of service names.
-    pub fn may_be_in(&self, meta: &BlockMeta) -> bool {
+    pub fn may_be_in_block(&self, meta: &BlockMeta) -> bool {
         let may_hold = |(name, shard): &(&str, Shard)| {
             meta.shard.contains(*shard)
                 && meta.summary.as_ref().is_none_or(|summary| summary.filter.may_have_service(name))

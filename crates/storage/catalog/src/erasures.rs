@@ -13,20 +13,23 @@ use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
 use futures::future::{join_all, try_join_all};
 
-use crate::delete_objects::{self, EMPTIED, EmptiedBlock, FENCE, Fence, REMOVED, REQUEST, REWRITTEN, Request, decode};
+use crate::delete_objects::{
+    self, DeleteCutoff, EMPTIED_FILE_PREFIX, EmptiedBlock, FENCE_FILE, REMOVED_FILE_PREFIX, REQUEST_FILE,
+    REWRITTEN_FILE, StoredDeleteRequest, verify_and_decode,
+};
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// A delete request whose [`Fence`] has been stored. The fence is the position of each write-ahead log when the delete began. Rows that
+/// A delete request whose [`DeleteCutoff`] has been stored. The fence is the position of each write-ahead log when the delete began. Rows that
 /// were pushed later are not deleted.
 #[derive(Debug)]
 pub(crate) struct FencedDelete {
     id: Ulid,
     predicate: DeletePredicate,
-    pub(crate) fence: Fence,
+    pub(crate) fence: DeleteCutoff,
     /// Whether the delete request has finished rewriting all affected blocks. From then on, the deleted rows must never become visible
     /// again.
     is_final: bool,
@@ -71,7 +74,7 @@ impl StoredDeletes {
 impl CatalogStore {
     /// Reads the stored deletes of a tenant.
     pub(crate) async fn read_stored_deletes(&self, tenant: &TenantId) -> Result<StoredDeletes, CatalogError> {
-        let folder = delete_objects::folder(tenant);
+        let folder = delete_objects::deletes_folder(tenant);
         let entries = self.inner.bucket.list(&folder).await?;
         let paths = entries.iter().filter_map(|entry| entry.key.strip_prefix(&folder)?.split_once('/'));
         let objects: BTreeSet<(Ulid, &str)> = paths.filter_map(|(id, name)| Some((id.parse().ok()?, name))).collect();
@@ -79,12 +82,12 @@ impl CatalogStore {
         let mut fenced = Vec::new();
         let mut emptied = Vec::new();
         for &(id, name) in &objects {
-            let is_final = objects.contains(&(id, REWRITTEN));
-            if name == FENCE {
+            let is_final = objects.contains(&(id, REWRITTEN_FILE));
+            if name == FENCE_FILE {
                 fenced.push((id, is_final));
-            } else if name.starts_with(EMPTIED) {
+            } else if name.starts_with(EMPTIED_FILE_PREFIX) {
                 emptied.push(format!("{folder}{id}/{name}"));
-            } else if is_final && let Some(block) = name.strip_prefix(REMOVED) {
+            } else if is_final && let Some(block) = name.strip_prefix(REMOVED_FILE_PREFIX) {
                 erasures.deleted.extend(block.trim_end_matches(".json").parse().map(|block: Ulid| (block, id)));
             }
         }
@@ -107,9 +110,10 @@ impl CatalogStore {
     }
 
     async fn read_delete(&self, folder: &str, id: Ulid, is_final: bool) -> Result<Option<FencedDelete>, CatalogError> {
-        let parse = |bytes: &[u8]| decode::<Request>(bytes)?.predicate().map_err(|error| error.message);
-        let predicate = self.read_object(&format!("{folder}{id}/{REQUEST}"), parse).await?;
-        let fence = self.read_object(&format!("{folder}{id}/{FENCE}"), decode).await?;
+        let parse =
+            |bytes: &[u8]| verify_and_decode::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message);
+        let predicate = self.read_object(&format!("{folder}{id}/{REQUEST_FILE}"), parse).await?;
+        let fence = self.read_object(&format!("{folder}{id}/{FENCE_FILE}"), verify_and_decode).await?;
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 

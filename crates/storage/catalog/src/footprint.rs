@@ -34,7 +34,7 @@ pub(crate) fn text_bytes(text: &str) -> usize {
 fn bytes_without_blocks(state: &CatalogState) -> usize {
     let entries = state.covered.len() + state.removed.len() + state.reasons.len() + state.unexplained.len();
     let logs: usize = state.covered.keys().map(|log| text_bytes(log)).sum();
-    let marks: usize = state.marks.iter().map(|mark| MAP_ENTRY_BYTES + mark.log().map_or(0, text_bytes)).sum();
+    let marks: usize = state.marks.iter().map(|mark| MAP_ENTRY_BYTES + mark.log_name().map_or(0, text_bytes)).sum();
     STATE_BYTES + entries * MAP_ENTRY_BYTES + logs + marks + ranges_bytes(&state.lost)
 }
 
@@ -46,9 +46,9 @@ fn block_bytes(meta: &BlockMeta) -> usize {
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
     // When the services of a time window are split over 2^bits blocks (shards), these blocks share one list of log ranges in memory. Count
     // only this block's fraction of the list.
-    let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.bits();
+    let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.prefix_bits();
     let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
-    let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.bytes());
+    let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.size_bytes());
     MAP_ENTRY_BYTES
         + size_of::<BlockMeta>()
         + partitions

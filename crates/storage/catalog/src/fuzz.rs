@@ -74,7 +74,7 @@ fn without_checksum(bytes: &[u8]) -> Vec<u8> {
 fn fuzz_commit() {
     let states = states();
     let corpus: Vec<Vec<u8>> = commits().iter().map(|commit| without_checksum(&commit.to_bytes())).collect();
-    fuzz::run("commit", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("commit", &corpus, |bytes| {
         let stored = StoredCommit::parse(bytes);
         assert_eq!(Commit::parse(bytes), stored.clone().map(|stored| stored.commit));
         let Ok(stored) = stored else { return };
@@ -99,7 +99,7 @@ fn fuzz_commit() {
 fn fuzz_checkpoint() {
     let corpus: Vec<Vec<u8>> = states().iter().map(|state| without_checksum(&state.to_checkpoint())).collect();
     let commits = commits();
-    fuzz::run("checkpoint", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("checkpoint", &corpus, |bytes| {
         let Ok(mut state) = CatalogState::from_checkpoint(bytes) else { return };
         assert_eq!(CatalogState::from_checkpoint(&state.to_checkpoint()).as_ref(), Ok(&state));
         for commit in &commits {

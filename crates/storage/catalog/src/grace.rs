@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use flamelake_block::meta::{Ulid, with_checksum};
+use flamelake_block::meta::{Ulid, add_checksum_to_json};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
 use flamelake_runtime::boxed;
@@ -22,7 +22,7 @@ const SAVES_PER_PERIOD: u32 = 8;
 
 /// A condition that a block must meet for a whole grace period (a safety delay) before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum GraceCondition {
+pub enum GracePeriodCondition {
     /// The block is live (queries read it), and is older than the retention period.
     Expired,
     /// The block is live (queries read it), and is old enough for its profiles to be replaced by one sum per hour.
@@ -33,7 +33,7 @@ pub enum GraceCondition {
     Unlisted,
 }
 
-impl GraceCondition {
+impl GracePeriodCondition {
     fn key(self, tenant: &TenantId) -> String {
         let name = match self {
             Self::Expired => "expired",
@@ -47,7 +47,7 @@ impl GraceCondition {
 
 /// How much of a block's grace period has passed. The grace period is the safety delay before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GraceProgress {
+pub struct GracePeriodProgress {
     waited_ms: u64,
     /// Whether the block did not reach its condition, such as "expired", by ageing normally. The compactor sets this if the block was
     /// already long past its retention when it was first observed.
@@ -55,20 +55,20 @@ pub struct GraceProgress {
     pub is_sudden: bool,
 }
 
-impl GraceProgress {
-    /// Returns how long the block has been observed in its [`GraceCondition`], such as "expired".
+impl GracePeriodProgress {
+    /// Returns how long the block has been observed in its [`GracePeriodCondition`], such as "expired".
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
     }
 }
 
 /// The running grace periods of the tenants that this process cleans up, by tenant and condition.
-pub(crate) type GraceTimers = HashMap<(TenantId, GraceCondition), GraceTimer>;
+pub(crate) type GraceTimers = HashMap<(TenantId, GracePeriodCondition), GraceTimer>;
 
-/// Measures how long each block of one tenant has met one [`GraceCondition`], such as "expired". All times are from the monotonic clock.
+/// Measures how long each block of one tenant has met one [`GracePeriodCondition`], such as "expired". All times are from the monotonic clock.
 #[derive(Clone, Debug)]
 pub(crate) struct GraceTimer {
-    blocks: BTreeMap<Ulid, GraceProgress>,
+    blocks: BTreeMap<Ulid, GracePeriodProgress>,
     began_at: Duration,
     seen_at: Duration,
     /// When the elapsed times were last saved to the bucket. `None` if the saved copy lists a different set of blocks.
@@ -78,22 +78,22 @@ pub(crate) struct GraceTimer {
 #[derive(Debug, Serialize, Deserialize)]
 struct StoredWaits {
     format: u32,
-    blocks: BTreeMap<Ulid, GraceProgress>,
+    blocks: BTreeMap<Ulid, GracePeriodProgress>,
 }
 
 impl CatalogStore {
     /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `seen` are those blocks. The
     /// grace period of every other block is reset.
     ///
-    /// When a block appears for the first time, its value in `seen` is stored as [`GraceProgress::is_sudden`].
+    /// When a block appears for the first time, its value in `seen` is stored as [`GracePeriodProgress::is_sudden`].
     #[boxed]
-    pub async fn observe_condition(
+    pub async fn advance_grace_periods(
         &self,
         tenant: &TenantId,
-        condition: GraceCondition,
+        condition: GracePeriodCondition,
         seen: BTreeMap<Ulid, bool>,
         period: Duration,
-    ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
+    ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
         let key = condition.key(tenant);
         let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
         let mut countdown = match known {
@@ -125,16 +125,16 @@ impl CatalogStore {
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
-        for condition in [GraceCondition::Expired, GraceCondition::Summable] {
+        for condition in [GracePeriodCondition::Expired, GracePeriodCondition::Summable] {
             let waiting = self.read_countdown(&condition.key(tenant)).await?.blocks;
             blocks.extend(waiting.into_iter().filter(|(_, progress)| !progress.is_sudden).map(|(block, _)| block));
         }
         Ok(blocks)
     }
 
-    /// Whether the caller should call [`observe_condition`](Self::observe_condition) again soon. That is the case while a block's grace
+    /// Whether the caller should call [`advance_grace_periods`](Self::advance_grace_periods) again soon. That is the case while a block's grace
     /// period is running, or while the progress saved in the bucket is outdated.
-    pub fn is_observing(&self, tenant: &TenantId, condition: GraceCondition) -> bool {
+    pub fn has_pending_grace_periods(&self, tenant: &TenantId, condition: GracePeriodCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), condition));
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
@@ -142,11 +142,14 @@ impl CatalogStore {
 
     /// Stops measuring the tenant's grace periods. Call this when another process takes over the tenant's cleanup, so
     /// that the time until this process resumes does not count as observed.
-    pub fn stop_observing(&self, tenant: &TenantId) {
+    pub fn stop_grace_periods(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in
-            [GraceCondition::Expired, GraceCondition::ExpiredUpload, GraceCondition::Summable, GraceCondition::Unlisted]
-        {
+        for condition in [
+            GracePeriodCondition::Expired,
+            GracePeriodCondition::ExpiredUpload,
+            GracePeriodCondition::Summable,
+            GracePeriodCondition::Unlisted,
+        ] {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }
@@ -166,12 +169,16 @@ impl CatalogStore {
         Ok(GraceTimer { blocks: blocks.unwrap_or_default(), began_at: now, seen_at: now, saved_at })
     }
 
-    async fn save_countdown(&self, key: &str, blocks: &BTreeMap<Ulid, GraceProgress>) -> Result<(), StorageError> {
+    async fn save_countdown(
+        &self,
+        key: &str,
+        blocks: &BTreeMap<Ulid, GracePeriodProgress>,
+    ) -> Result<(), StorageError> {
         if blocks.is_empty() {
             return self.inner.bucket.delete(key).await;
         }
         let json = serde_json::to_vec(&StoredWaits { format: FORMAT, blocks: blocks.clone() });
-        self.inner.bucket.put(key, with_checksum(&json.expect("strings and numbers only")).into()).await
+        self.inner.bucket.put(key, add_checksum_to_json(&json.expect("strings and numbers only")).into()).await
     }
 }
 
@@ -182,8 +189,8 @@ impl GraceTimer {
         }
         let passed_ms = u64::try_from(now.saturating_sub(self.seen_at).as_millis()).unwrap_or(0);
         let wait = |(block, is_sudden)| match self.blocks.get(&block) {
-            Some(wait) => (block, GraceProgress { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
-            None => (block, GraceProgress { waited_ms: 0, is_sudden }),
+            Some(wait) => (block, GracePeriodProgress { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
+            None => (block, GracePeriodProgress { waited_ms: 0, is_sudden }),
         };
         self.blocks = seen.into_iter().map(wait).collect();
         self.seen_at = now;

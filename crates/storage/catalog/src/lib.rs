@@ -56,20 +56,20 @@ mod metrics;
 #[cfg(test)]
 mod fuzz;
 
-pub use audit::KeepReason;
-pub use commit::{Commit, FORMAT_MAX, FORMAT_SHARDS, RemovalReason, StoredCommit};
+pub use audit::BlockKeepReason;
+pub use commit::{CATALOG_FORMAT_MAX, CATALOG_FORMAT_WITH_SHARDS, Commit, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
 pub use copy::CatalogDiscontinuity;
-pub use entry::NamedServices;
+pub use entry::SelectorServices;
 pub use error::CatalogError;
 pub use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
 pub use flamelake_block::shard::Shard;
-pub use grace::{GraceCondition, GraceProgress};
-pub use marks::OpenMark;
-pub use partition_list_cache::{ListedPartition, PartitionList, Service};
+pub use grace::{GracePeriodCondition, GracePeriodProgress};
+pub use marks::OpenLogMark;
+pub use partition_list_cache::{ListedPartition, ListedService, PartitionList};
 pub use predicate::DeletePredicate;
-pub use ranges::is_part_of_a_flush;
-pub use repair::Verification;
+pub use ranges::is_non_final_block_of_flush;
+pub use repair::CatalogVerification;
 pub use state::{CatalogState, InvalidCommit};
 pub use store::CatalogStore;
 pub use sweep::SweepReport;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
-use flamelake_runtime::clock::Moment;
+use flamelake_runtime::clock::DualClockInstant;
 use futures::future::{BoxFuture, join_all};
 
 use crate::cache::ConfirmedState;
@@ -56,7 +56,7 @@ impl CatalogStore {
 
     /// Like [`load_without_listing`](Self::load_without_listing), but notices a lost catalog with a second small request instead of a listing.
     #[boxed]
-    pub async fn load_checked(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_checking_existence(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.load_without_listing(tenant).await?;
         let is_stored = match self.read_chain_object(tenant, state.version).await? {
             ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
@@ -124,7 +124,7 @@ impl CatalogStore {
             return Ok(None);
         }
         let known_version = known.state.version;
-        let listed_at = Moment::now(&self.inner.clock);
+        let listed_at = DualClockInstant::now(&self.inner.clock);
         let known_id = known.state.id;
         let (listed, stored, read) = futures::try_join!(
             self.list_catalog(tenant),
@@ -158,7 +158,7 @@ impl CatalogStore {
     ) -> Result<Option<ConfirmedState>, CatalogError> {
         let mut ahead = 1;
         loop {
-            let requested_at = Moment::now(&self.inner.clock);
+            let requested_at = DualClockInstant::now(&self.inner.clock);
             let version = known.state.version;
             // Usually the next version does not exist. If it does, more are likely, so the number of parallel requests doubles.
             let links =
@@ -182,7 +182,7 @@ impl CatalogStore {
 
     /// Whether a catalog state that was the newest at the time `at` is too old to build on. That is the case after half of
     /// `catalog.delete-delay`, because the commits that followed it may soon be deleted.
-    pub(crate) fn is_stale(&self, at: Moment) -> bool {
+    pub(crate) fn is_stale(&self, at: DualClockInstant) -> bool {
         let kept = self.inner.config.delete_delay;
         // If `catalog.delete-delay` is 0, use one second instead. Otherwise every state would count as too old before its read has
         // finished.

@@ -11,10 +11,10 @@ use flamelake_block::meta::Ulid;
 
 use crate::{CatalogState, CatalogStore, Commit};
 
-/// The prefix that distinguishes the key of an [`OpenMark`] from the name of a real write-ahead log. The two cannot collide, because
+/// The prefix that distinguishes the key of an [`OpenLogMark`] from the name of a real write-ahead log. The two cannot collide, because
 /// ingester names contain no colon.
 const PREFIX: &str = "open:";
-/// The wildcard that stands for the log name in an [`OpenMark`] that applies to all write-ahead logs.
+/// The wildcard that stands for the log name in an [`OpenLogMark`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
 
 /// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. A commit *opens* the mark by
@@ -22,21 +22,21 @@ const ANY_LOG: &str = "*";
 ///
 /// Each mark has a unique id. A delayed commit that closes an earlier mark therefore cannot close a newer mark of the same log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct OpenMark {
+pub struct OpenLogMark {
     log: String,
     id: Ulid,
 }
 
-impl OpenMark {
+impl OpenLogMark {
     /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this mark applies
     /// to all logs, which happens after a catalog repair.
-    pub fn log(&self) -> Option<&str> {
+    pub fn log_name(&self) -> Option<&str> {
         Some(self.log.as_str()).filter(|log| *log != ANY_LOG)
     }
 
-    /// Returns the name of the ingester that writes the marked [`log`](Self::log).
+    /// Returns the name of the ingester that writes the marked [`log_name`](Self::log_name).
     pub fn ingester(&self) -> Option<&str> {
-        Some(self.log()?.split_once('/')?.0)
+        Some(self.log_name()?.split_once('/')?.0)
     }
 
     /// Returns the key under which this entry is stored. A commit lists the key in `covered` to add the entry, and in `drop_logs` to remove
@@ -46,7 +46,7 @@ impl OpenMark {
     }
 
     /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
-    /// [`OpenMark`].
+    /// [`OpenLogMark`].
     pub fn from_key(key: &str) -> Option<Self> {
         let (log, id) = key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
@@ -55,39 +55,39 @@ impl OpenMark {
     }
 }
 
-impl fmt::Display for OpenMark {
+impl fmt::Display for OpenLogMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.log().unwrap_or("any log, because marks were lost"))
+        f.write_str(self.log_name().unwrap_or("any log, because marks were lost"))
     }
 }
 
 impl Commit {
     /// Creates a commit that adds the entries `open`, removes the entries `close`, and changes no blocks. Each entry says that a
     /// write-ahead log may hold unflushed rows.
-    pub fn for_marks(open: &[OpenMark], close: &[OpenMark]) -> Self {
+    pub fn for_open_log_marks(open: &[OpenLogMark], close: &[OpenLogMark]) -> Self {
         let covered = open.iter().map(|mark| (mark.key(), (0, 1))).collect();
-        Self { covered, drop_logs: close.iter().map(OpenMark::key).collect(), ..Self::default() }
+        Self { covered, drop_logs: close.iter().map(OpenLogMark::key).collect(), ..Self::default() }
     }
 }
 
 impl CatalogState {
     /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet. Returns `None` if any ingester
     /// may hold such rows, because a catalog repair has lost this information.
-    pub fn marked_ingesters(&self) -> Option<BTreeSet<&str>> {
-        self.marks.iter().map(OpenMark::ingester).collect()
+    pub fn ingesters_with_unflushed_rows(&self) -> Option<BTreeSet<&str>> {
+        self.marks.iter().map(OpenLogMark::ingester).collect()
     }
 }
 
 impl CatalogStore {
-    /// Generates a new [`OpenMark`], which says that the write-ahead log `log` may hold unflushed rows. It takes effect only once a commit
+    /// Generates a new [`OpenLogMark`], which says that the write-ahead log `log` may hold unflushed rows. It takes effect only once a commit
     /// has added it to the catalog.
-    pub fn new_mark(&self, log: &str) -> OpenMark {
-        OpenMark { log: log.to_owned(), id: self.new_id() }
+    pub fn new_open_log_mark(&self, log: &str) -> OpenLogMark {
+        OpenLogMark { log: log.to_owned(), id: self.new_id() }
     }
 
-    /// Generates an [`OpenMark`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other marks
+    /// Generates an [`OpenLogMark`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other marks
     /// with it.
-    pub(crate) fn new_mark_for_all_logs(&self) -> OpenMark {
-        self.new_mark(ANY_LOG)
+    pub(crate) fn new_mark_for_all_logs(&self) -> OpenLogMark {
+        self.new_open_log_mark(ANY_LOG)
     }
 }

@@ -26,7 +26,7 @@ pub type PartitionList = Arc<[ListedPartition]>;
 #[derive(Clone, Debug)]
 pub struct ListedPartition {
     /// The partition's service. Cached lists share one allocation for equal services.
-    pub service: Arc<Service>,
+    pub service: Arc<ListedService>,
     /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
     /// Time of the latest profile, in nanoseconds.
@@ -39,7 +39,7 @@ pub struct ListedPartition {
 
 /// The name of a service, and the profile types for which one block partition has data of that service.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct Service {
+pub struct ListedService {
     /// Value of the label `service_name`.
     pub name: String,
     /// Distinct profile type ids, sorted.
@@ -49,7 +49,7 @@ pub struct Service {
 #[derive(Debug)]
 pub(crate) struct PartitionListCache {
     partition_lists: HashMap<(TenantId, Ulid), PartitionList>,
-    services: HashSet<Arc<Service>>,
+    services: HashSet<Arc<ListedService>>,
     bytes: usize,
     bytes_max: usize,
     emptied_at: Duration,
@@ -91,7 +91,7 @@ impl PartitionListCache {
             let PartitionMeta {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
-            let service = self.share(Service { name, profile_types }, has_room);
+            let service = self.share(ListedService { name, profile_types }, has_room);
             ListedPartition { service, min_time_ns, max_time_ns, profiles, samples }
         };
         let partition_list: PartitionList = parts.into_iter().map(entry).collect();
@@ -101,7 +101,7 @@ impl PartitionListCache {
         partition_list
     }
 
-    fn share(&mut self, service: Service, has_room: bool) -> Arc<Service> {
+    fn share(&mut self, service: ListedService, has_room: bool) -> Arc<ListedService> {
         if let Some(known) = self.services.get(&service) {
             return Arc::clone(known);
         }

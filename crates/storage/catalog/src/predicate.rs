@@ -1,6 +1,6 @@
 //! Decides which rows a delete request matches, and finds them in a block.
 
-use flamelake_block::meta::{BlockMeta, LABELS_OF_ALL_SUMS, Ulid};
+use flamelake_block::meta::{BlockMeta, LABELS_KEPT_IN_HOURLY_SUMS, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
@@ -9,7 +9,7 @@ use flamelake_model::{
 };
 use futures::future::BoxFuture;
 
-use crate::{CatalogStore, NamedServices};
+use crate::{CatalogStore, SelectorServices};
 
 /// Decides whether a row is to be deleted.
 #[derive(Clone, Debug)]
@@ -43,8 +43,8 @@ impl DeletePredicate {
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
     pub fn deleted_range(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
-        let range = self.lost_labels(block, labels)?.is_empty().then_some(self.range)?;
-        if hourly::is_hourly(labels) { self.whole_hours() } else { Some(range) }
+        let range = self.possibly_dropped_selector_labels(block, labels)?.is_empty().then_some(self.range)?;
+        if hourly::is_hourly_sum(labels) { self.whole_hours() } else { Some(range) }
     }
 
     fn whole_hours(&self) -> Option<TimeRange> {
@@ -59,14 +59,14 @@ impl DeletePredicate {
     ///
     /// Returns the selector's labels that cannot be tested because they may have been dropped. An empty list means that the series matches.
     /// Returns `None` if the selector or the profile type rejects the series.
-    pub fn lost_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
+    pub fn possibly_dropped_selector_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
         // A profile without samples is stored under the labels of its process, plus a marker label. Remove the marker, so that the delete
         // matches such profiles too.
-        let labels = empty_profile::unmark(labels);
+        let labels = empty_profile::to_regular_series_labels(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
             match labels.get(matcher.name()) {
-                None if block.may_lack_label_of(matcher) => lost.push(matcher.name()),
+                None if block.may_lack_label_of_matcher(matcher) => lost.push(matcher.name()),
                 value if matcher.matches_value(value.unwrap_or_default()) => {}
                 _ => return None,
             }
@@ -79,8 +79,9 @@ impl DeletePredicate {
     /// per hour.
     ///
     /// Returns `None` if the range contains no whole hour, or if the selector uses a label that the hourly sums may drop.
-    pub fn restricted_to_hourly_sums(&self) -> Option<Self> {
-        let is_kept = self.selector.matchers().iter().all(|matcher| LABELS_OF_ALL_SUMS.contains(&matcher.name()));
+    pub fn narrowed_to_whole_hours(&self) -> Option<Self> {
+        let is_kept =
+            self.selector.matchers().iter().all(|matcher| LABELS_KEPT_IN_HOURLY_SUMS.contains(&matcher.name()));
         Some(Self { range: self.whole_hours().filter(|_| is_kept)?, ..self.clone() })
     }
 
@@ -89,11 +90,11 @@ impl DeletePredicate {
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
-                && NamedServices::from_selector(&self.selector).may_be_in(meta);
+                && SelectorServices::from_selector(&self.selector).may_be_in_block(meta);
         }
         meta.partitions.iter().any(|part| {
             self.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
-                && self.selector.admits(label_name::SERVICE_NAME, &part.service_name)
+                && self.selector.may_match_label(label_name::SERVICE_NAME, &part.service_name)
         })
     }
 }
@@ -132,7 +133,7 @@ impl CatalogStore {
                     if !found.contains(&false) {
                         return Ok(found);
                     }
-                    reader.forget(part);
+                    reader.evict_partition(part);
                 }
             }
             Ok(found)

@@ -11,7 +11,7 @@ use flamelake_block::writer::PARTITIONS_MAX;
 ///
 /// A flush starts another block when one reaches `PARTITIONS_MAX` partitions, so the block is recognised by its number of partitions. The
 /// threshold is lower than that maximum, because a delete can remove some partitions.
-pub fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
+pub fn is_non_final_block_of_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
 }
 

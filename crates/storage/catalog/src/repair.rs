@@ -17,7 +17,7 @@ use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
-use crate::audit::{Audit, ChainHealth, KeepReason};
+use crate::audit::{Audit, BlockKeepReason, ChainHealth};
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
 use crate::commit::Seal;
@@ -50,7 +50,7 @@ pub(crate) struct RepairContext {
 
 /// The result of verifying a catalog against the stored blocks.
 #[derive(Clone, Debug)]
-pub struct Verification {
+pub struct CatalogVerification {
     /// The state as far as it can be read from the catalog's objects.
     pub state: CatalogState,
     /// The key of each damaged catalog object, and what is wrong with it.
@@ -60,13 +60,13 @@ pub struct Verification {
     /// Blocks that the catalog lists for queries, but that have missing files.
     pub incomplete: Vec<Ulid>,
     /// Blocks that queries do not read, but that are not safe to delete either. Each comes with the reason.
-    pub kept: BTreeMap<Ulid, KeepReason>,
+    pub kept: BTreeMap<Ulid, BlockKeepReason>,
 }
 
 impl CatalogStore {
     /// Compares the catalog with the stored blocks. Unlike a load, this never repairs or writes anything.
     #[boxed]
-    pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
+    pub async fn verify(&self, tenant: &TenantId) -> Result<CatalogVerification, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
         let mut audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
@@ -79,7 +79,13 @@ impl CatalogStore {
             }
         }
         let adoptable = audit.adoptable.iter().map(|meta| meta.ulid).collect();
-        Ok(Verification { state, damage: damage.objects, adoptable, incomplete: audit.incomplete, kept: audit.kept })
+        Ok(CatalogVerification {
+            state,
+            damage: damage.objects,
+            adoptable,
+            incomplete: audit.incomplete,
+            kept: audit.kept,
+        })
     }
 
     /// Returns the fully uploaded blocks that `state` does not list, and whose rows are in none of the blocks that queries read. Either

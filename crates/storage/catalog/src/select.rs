@@ -12,7 +12,7 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, Ulid};
 
 use crate::erasures::StoredDeletes;
-use crate::ranges::{RowSet, is_part_of_a_flush, overlapping_block_pairs};
+use crate::ranges::{RowSet, is_non_final_block_of_flush, overlapping_block_pairs};
 
 /// A stored block that may become part of the repaired catalog.
 #[derive(Clone, Debug)]
@@ -88,13 +88,13 @@ impl<'a> Selection<'a> {
         let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
         // The rows of blocks that a delete has emptied are normally subtracted. Skip that if this block is one of several from the same
         // flush. The emptied block may be the last one of that flush, which has the same log ranges but different services.
-        if is_part_of_a_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
+        if is_non_final_block_of_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
     fn decide(&mut self, trusts_live: bool) {
         let order = Order::of(&self.candidates, self.erasures);
         let has_parts =
-            self.candidates.iter().any(|candidate| candidate.meta.is_split || !candidate.meta.shard.is_whole());
+            self.candidates.iter().any(|candidate| candidate.meta.is_split || !candidate.meta.shard.has_all_services());
         // First select the blocks that have rows which no other candidate holds. Then choose among the rest in order of preference.
         self.select_needed(&order, (0..order.by_rank.len()).collect(), &mut Vec::new());
         for &at in &order.by_rank {
@@ -192,7 +192,7 @@ fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usiz
 /// Whether one flush of an ingester wrote both blocks. Such blocks cover the same ranges of the write-ahead log, but hold different
 /// services. Only the service at the boundary between two blocks can be in both.
 fn are_parts_of_one_flush(a: &BlockMeta, b: &BlockMeta) -> bool {
-    if !is_part_of_a_flush(a) && !is_part_of_a_flush(b) {
+    if !is_non_final_block_of_flush(a) && !is_non_final_block_of_flush(b) {
         return false;
     }
     let services = |meta: &'_ BlockMeta| -> BTreeSet<String> {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, with_checksum};
+use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, add_checksum_to_json};
 use serde::{Deserialize, Serialize};
 
-use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, RemovalReason, StoredCommit, check_format};
+use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, RemovalReason, StoredCommit, check_format};
 use crate::entry::to_catalog_entry;
-use crate::marks::OpenMark;
+use crate::marks::OpenLogMark;
 use crate::ranges::subtract;
 
 /// How many of the newest blocks are compared with a newly added block, to find an equal list of log ranges. Blocks with equal lists share
@@ -32,7 +32,7 @@ pub struct CatalogState {
     /// are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
     /// Records which write-ahead logs may hold rows of the tenant that are not in blocks yet.
-    pub marks: BTreeSet<OpenMark>,
+    pub marks: BTreeSet<OpenLogMark>,
     /// No block with this id or a lower one can be added. This keeps a delayed commit from adding a block whose files were already deleted
     /// as garbage.
     pub floor: Ulid,
@@ -111,8 +111,8 @@ pub enum InvalidCommit {
 impl CatalogState {
     /// Whether the catalog has storage format 2 or later. Only then may the compactor write blocks in block format 2, because every process
     /// of the cluster can read them.
-    pub fn is_format_2(&self) -> bool {
-        self.format >= FORMAT_SHARDS
+    pub fn is_format_2_or_later(&self) -> bool {
+        self.format >= CATALOG_FORMAT_WITH_SHARDS
     }
 
     /// Upgrades the state to `format`, unless its format is already at least that high.
@@ -125,10 +125,11 @@ impl CatalogState {
 
     /// Adds a block to the set that queries read. From catalog format 2 on, only a shortened form of its metadata is kept.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
-        let mut entry = if self.is_format_2() { to_catalog_entry(meta) } else { Arc::clone(meta) };
+        let mut entry = if self.is_format_2_or_later() { to_catalog_entry(meta) } else { Arc::clone(meta) };
         // When the services of a time window are split over several blocks (shards), these blocks have equal lists of log ranges. The lists
         // can be long, so sharing one copy saves most of the entries' memory.
-        let mut newest = self.blocks.values().rev().take(if meta.shard.is_whole() { 0 } else { RANGES_COMPARED });
+        let mut newest =
+            self.blocks.values().rev().take(if meta.shard.has_all_services() { 0 } else { RANGES_COMPARED });
         if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
             Arc::make_mut(&mut entry).log_ranges = other.log_ranges.clone();
         }
@@ -141,20 +142,20 @@ impl CatalogState {
     }
 
     /// Returns the current value for a key of [`Commit::covered`]. If the key names a write-ahead log, that is the log's last flushed
-    /// segment. If it names an [`OpenMark`], it is 1 if the catalog has that mark, and 0 otherwise.
+    /// segment. If it names an [`OpenLogMark`], it is 1 if the catalog has that mark, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
-        OpenMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
+        OpenLogMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
     }
 
     fn set_position(&mut self, key: &str, to: u64) {
-        match OpenMark::from_key(key) {
+        match OpenLogMark::from_key(key) {
             Some(mark) => drop(self.marks.insert(mark)),
             None => drop(self.covered.insert(key.to_owned(), to)),
         }
     }
 
     /// Checks that a commit is valid on this state.
-    pub fn check(&self, commit: &Commit) -> Result<(), InvalidCommit> {
+    pub fn check_commit(&self, commit: &Commit) -> Result<(), InvalidCommit> {
         for (log, (from, to)) in &commit.covered {
             let at = self.position(log);
             if at != *from || from >= to {
@@ -180,7 +181,7 @@ impl CatalogState {
 
     /// Whether an ingester's flush wrote the block, and a commit that adds it would be valid now. Among other things, the block must
     /// continue each write-ahead log exactly where the catalog's blocks end.
-    pub fn accepts_flush(&self, meta: &BlockMeta) -> bool {
+    pub fn can_commit_flushed_block(&self, meta: &BlockMeta) -> bool {
         let continues = |range: &LogRange| range.from == self.watermark(&range.log);
         meta.sources.is_empty()
             && meta.ulid > self.floor
@@ -190,7 +191,7 @@ impl CatalogState {
 
     /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally records this number as the log's
     /// watermark. If it has dropped that record, the number is taken from the log ranges of its blocks.
-    pub fn log_ends(&self) -> BTreeMap<String, u64> {
+    pub fn last_flushed_segments(&self) -> BTreeMap<String, u64> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
             let through = logs.entry(range.log.clone()).or_default();
@@ -214,7 +215,7 @@ impl CatalogState {
                 self.version
             ));
         }
-        self.check(&stored.commit).map_err(|invalid| invalid.to_string())?;
+        self.check_commit(&stored.commit).map_err(|invalid| invalid.to_string())?;
         self.apply_unchecked(stored);
         Ok(())
     }
@@ -255,7 +256,7 @@ impl CatalogState {
         for meta in &commit.add {
             // Lost log ranges count as found again only if the block holds all services. A shard (a block with only some services) has just
             // a part of the rows in its log ranges. A repair checks whether other shards hold the rest.
-            if meta.shard.is_whole() {
+            if meta.shard.has_all_services() {
                 self.lost = subtract(&self.lost, &meta.log_ranges);
             }
             self.insert(meta);
@@ -269,7 +270,7 @@ impl CatalogState {
             self.reasons.remove(block);
         }
         for log in &commit.drop_logs {
-            match OpenMark::from_key(log) {
+            match OpenLogMark::from_key(log) {
                 Some(mark) => drop(self.marks.remove(&mark)),
                 None => drop(self.covered.remove(log)),
             }
@@ -283,11 +284,11 @@ impl CatalogState {
         let Self { format, version, id, blocks, mut covered, marks, floor, removed, lost, reasons, unexplained } =
             self.clone();
         covered.extend(marks.iter().map(|mark| (mark.key(), 1)));
-        let (blocks, shards): (Vec<_>, Vec<_>) = blocks.into_values().partition(|meta| meta.shard.is_whole());
+        let (blocks, shards): (Vec<_>, Vec<_>) = blocks.into_values().partition(|meta| meta.shard.has_all_services());
         let shards = ShardGroup::of(&shards);
         let checkpoint =
             Checkpoint { format, version, id, blocks, shards, covered, floor, removed, lost, reasons, unexplained };
-        with_checksum(&serde_json::to_vec(&checkpoint).expect("strings and numbers only"))
+        add_checksum_to_json(&serde_json::to_vec(&checkpoint).expect("strings and numbers only"))
     }
 
     /// Parses a checkpoint. Never panics, whatever the input.

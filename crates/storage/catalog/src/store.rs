@@ -6,7 +6,7 @@ use std::time::Duration;
 use flamelake_block::meta::Ulid;
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, StoreTime};
+use flamelake_object_storage::{Bucket, StoreClockEstimate};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::Registry;
@@ -28,7 +28,7 @@ pub struct CatalogStore {
 pub(crate) struct Inner {
     pub(crate) bucket: Bucket,
     pub(crate) clock: SharedClock,
-    pub(crate) store_time: StoreTime,
+    pub(crate) store_time: StoreClockEstimate,
     pub(crate) config: CatalogConfig,
     pub(crate) metrics: Metrics,
     cache: Mutex<Cache>,
@@ -43,7 +43,7 @@ impl CatalogStore {
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
-        let store_time = StoreTime::new(Arc::clone(&clock));
+        let store_time = StoreClockEstimate::new(Arc::clone(&clock));
         let partition_lists = Mutex::new(PartitionListCache::new(&config));
         let upgrade = FormatUpgrade::default();
         let countdowns = Mutex::default();
@@ -68,7 +68,7 @@ impl CatalogStore {
     /// `common_format` returns the highest format that all processes of the cluster can read, or `None` while some of them may be unknown.
     /// `announce` is called whenever a catalog has a higher format than any seen before.
     #[must_use]
-    pub fn with_members(
+    pub fn with_cluster_format_callbacks(
         self,
         common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
         announce: impl Fn(u32) + Send + Sync + 'static,
@@ -89,39 +89,39 @@ impl CatalogStore {
 
     /// Returns how many times this process has seen a tenant with this name being erased. The name can be used again after an erasure, so a
     /// changed count shows that cached data belongs to the erased tenant.
-    pub fn count_removals(&self, tenant: &TenantId) -> u64 {
+    pub fn tenant_erasure_count(&self, tenant: &TenantId) -> u64 {
         self.inner.limits.get().map_or(0, |limits| limits.lives().count_removals(tenant))
     }
 
     /// Locks the cache. If an earlier tenant with the same name was erased, its cached state is dropped first.
     pub(crate) fn cache_for(&self, tenant: &TenantId) -> MutexGuard<'_, Cache> {
         let mut cache = self.inner.cache.lock();
-        cache.forget_if_erased(tenant, self.count_removals(tenant));
+        cache.forget_if_erased(tenant, self.tenant_erasure_count(tenant));
         cache
     }
 
     /// Returns the highest storage format to which catalogs may be upgraded now. A format is allowed once all processes of the cluster have
     /// been able to read it for `catalog.upgrade-delay`. Call this regularly, because that delay is measured between calls.
-    pub fn allowed_format(&self) -> u32 {
+    pub fn max_allowed_format(&self) -> u32 {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 
     /// Records that an earlier process has left a write-ahead log, so this installation is not new even if the bucket is empty. Only a new
     /// installation may use the newest catalog format without a delay.
-    pub fn record_existing_log(&self) {
+    pub fn record_write_ahead_log_exists(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
 
     /// Returns the cached state without sending a request. It may be outdated.
-    pub fn cached(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
+    pub fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cache_for(tenant).get(tenant).map(|confirmed| confirmed.state)
     }
 
     /// Drops the cached state and grace periods of a tenant that is being erased, so that its missing catalog is not
     /// mistaken for data loss.
-    pub fn forget(&self, tenant: &TenantId) {
+    pub fn forget_tenant(&self, tenant: &TenantId) {
         self.cache_for(tenant).forget(tenant);
-        self.stop_observing(tenant);
+        self.stop_grace_periods(tenant);
     }
 
     /// Returns how long the files of a removed block are kept (`catalog.delete-delay`).
@@ -155,7 +155,7 @@ impl CatalogStore {
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Generates a unique id for a commit, a catalog repair or an `OpenMark`.
+    /// Generates a unique id for a commit, a catalog repair or an `OpenLogMark`.
     pub(crate) fn new_id(&self) -> Ulid {
         Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.inner.clock.random())
     }

@@ -14,7 +14,9 @@ use crate::audit::{Audit, GarbageReason};
 use crate::commit::Commit;
 use crate::inventory::Inventory;
 use crate::keys::{self, CatalogListing};
-use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, GraceCondition, GraceProgress, RemovalReason};
+use crate::{
+    CatalogError, CatalogState, CatalogStore, CommitOutcome, GracePeriodCondition, GracePeriodProgress, RemovalReason,
+};
 
 /// Number of checkpoints that are kept regardless of their age.
 const CHECKPOINTS_KEPT: usize = 2;
@@ -41,7 +43,7 @@ impl CatalogStore {
     /// Deletes the block files and the old catalog objects that a tenant no longer needs. It is safe to run at any time, and in several
     /// processes at once.
     #[boxed]
-    pub async fn sweep(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
+    pub async fn sweep_garbage(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
         let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
         report.commits = self.sweep_commits(tenant).await?;
         for (kind, count) in [("orphan", report.orphans), ("removed", report.removed), ("commit", report.commits)] {
@@ -53,7 +55,7 @@ impl CatalogStore {
     /// Removes expired blocks from the catalog and deletes their files immediately, to free a nearly full disk. Queries do not read expired
     /// blocks, so the usual delay is not needed. Returns the number of removed blocks.
     #[boxed]
-    pub async fn evict(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
+    pub async fn delete_expired_blocks_now(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
         let commit = Commit { remove: expired.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
         let mut intact = expired.iter();
@@ -91,7 +93,7 @@ impl CatalogStore {
     ///
     /// This is safe only on a single server. In a cluster, a suspended process could wake up and still use an old catalog state.
     #[boxed]
-    pub async fn destroy_removed(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn delete_removed_blocks_now(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         let (state, audit) = self.audit_newest(tenant).await?;
         let may_go = |block: &Ulid| {
             matches!(state.removal_reason(*block), RemovalReason::Merged | RemovalReason::Expired)
@@ -110,7 +112,7 @@ impl CatalogStore {
     /// If another commit has already replaced one of the inputs, the outputs are deleted immediately. They may contain rows that the other
     /// commit has deleted.
     #[boxed]
-    pub async fn replace(
+    pub async fn replace_blocks(
         &self,
         tenant: &TenantId,
         sources: &[Ulid],
@@ -183,14 +185,14 @@ impl CatalogStore {
         tenant: &TenantId,
         state: &CatalogState,
         audit: &Audit,
-    ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
+    ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
         let unlisted = audit.inventory.blocks().filter(|block| !state.lists_block(*block));
         // Some removed blocks have a removal time in the future, because the clock of the process that removed them was ahead. For those,
         // wait a grace period from when they were first observed instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
-        self.observe_condition(tenant, GraceCondition::Unlisted, seen, self.inner.config.orphan_grace).await
+        self.advance_grace_periods(tenant, GracePeriodCondition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
     /// Returns the removed blocks that neither a running query nor a repair can still need.
@@ -198,7 +200,7 @@ impl CatalogStore {
         &self,
         state: &CatalogState,
         audit: &Audit,
-        waits: &BTreeMap<Ulid, GraceProgress>,
+        waits: &BTreeMap<Ulid, GracePeriodProgress>,
     ) -> Vec<Ulid> {
         let delay = self.inner.config.delete_delay;
         let before_ms = self.unix_ms_ago(delay);
@@ -254,7 +256,9 @@ impl CatalogStore {
         let delay = self.inner.config.delete_delay;
         let old_commits = commits.into_iter().filter(|(version, _)| *version <= oldest_kept);
         let old_checkpoints = checkpoints.into_iter().filter(|(version, _)| *version < oldest_kept);
-        let old = old_commits.chain(old_checkpoints).filter(|(_, entry)| self.inner.store_time.is_older(entry, delay));
+        let old = old_commits
+            .chain(old_checkpoints)
+            .filter(|(_, entry)| self.inner.store_time.is_object_older_than(entry, delay));
         let keys: Vec<String> = old.map(|(_, entry)| entry.key).collect();
         self.inner.bucket.delete_all(&keys).await?;
         Ok(keys.len())

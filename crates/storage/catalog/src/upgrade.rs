@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::CatalogConfig;
-use crate::commit::{FORMAT, FORMAT_MAX};
+use crate::commit::{CATALOG_FORMAT_MAX, FORMAT};
 
 /// Callbacks through which the catalog learns which storage formats the processes of the cluster can read, and reports the formats in use.
 pub(crate) struct ClusterFormats {
@@ -96,7 +96,7 @@ impl FormatUpgrade {
         let Some(common) = self.members.get().and_then(|members| (members.common_format)()) else { return FORMAT };
         // A process of the cluster runs an earlier release. It can have rows on its disk while the bucket is still empty, so the
         // installation does not count as new.
-        if common < config.format_max.min(FORMAT_MAX) {
+        if common < config.format_max.min(CATALOG_FORMAT_MAX) {
             self.record_new_installation(false);
         }
         common.min(config.format_max)

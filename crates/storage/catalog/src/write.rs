@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 
 use crate::cache::ConfirmedState;
 use crate::chain::CommitIds;
-use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, FORMAT_WITH_ADMIN_RETENTION, StoredCommit};
+use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, FORMAT_WITH_ADMIN_RETENTION, StoredCommit};
 use crate::entry::to_catalog_entry;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
@@ -86,13 +86,13 @@ impl CatalogStore {
     /// Permanently upgrades a tenant's catalog to format 2. Call this only while that format is
     /// [allowed](Self::allowed_format).
     #[boxed]
-    pub async fn upgrade(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn upgrade_to_format_2(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// Whether `catalog.format-max` allows the format that [`protect_retention`](Self::protect_retention) needs.
-    pub fn can_protect_retention(&self) -> bool {
+    /// Whether `catalog.format-max` allows the format that [`upgrade_format_for_retention`](Self::upgrade_format_for_retention) needs.
+    pub fn can_upgrade_format_for_retention(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 
@@ -101,9 +101,9 @@ impl CatalogStore {
     ///
     /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
-    pub async fn protect_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn upgrade_format_for_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
-            self.upgrade(tenant).await?;
+            self.upgrade_to_format_2(tenant).await?;
         }
         Ok(())
     }
@@ -119,9 +119,9 @@ impl CatalogStore {
 
     /// Returns the format in which a commit on this state is written.
     fn format_of(&self, tenant: &TenantId, state: &CatalogState, commit: &Commit) -> u32 {
-        let begins_with_shards =
-            state.version == 0 && self.inner.upgrade.format_allowed_without_delay(&self.inner.config) >= FORMAT_SHARDS;
-        let wanted = if commit.upgrades || begins_with_shards { FORMAT_SHARDS } else { FORMAT };
+        let begins_with_shards = state.version == 0
+            && self.inner.upgrade.format_allowed_without_delay(&self.inner.config) >= CATALOG_FORMAT_WITH_SHARDS;
+        let wanted = if commit.upgrades || begins_with_shards { CATALOG_FORMAT_WITH_SHARDS } else { FORMAT };
         commit
             .add
             .iter()
@@ -156,7 +156,7 @@ impl CatalogStore {
             stored.version = confirmed.state.version + 1;
             stored.after = confirmed.state.id;
             stored.format = stored.format.max(format);
-            if stored.format >= FORMAT_SHARDS {
+            if stored.format >= CATALOG_FORMAT_WITH_SHARDS {
                 stored.commit.add.iter_mut().for_each(|meta| *meta = to_catalog_entry(meta));
             }
             has_put = true;
@@ -212,7 +212,7 @@ impl CatalogStore {
 /// Determines the outcome of a commit from the state alone. Returns `None` if the commit is valid and should be attempted.
 fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
     let done = || Some(CommitOutcome::AlreadyDone(Arc::clone(state)));
-    if commit.is_empty() || (commit.upgrades && state.is_format_2()) || is_done_by_blocks(state, commit) {
+    if commit.is_empty() || (commit.upgrades && state.is_format_2_or_later()) || is_done_by_blocks(state, commit) {
         return done();
     }
     let coverage = |log: &String, (from, to): &(u64, u64)| match state.position(log) {
@@ -230,7 +230,7 @@ fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<Comm
         let watermarks = commit.covered.keys().map(|log| (log.clone(), state.watermark(log))).collect();
         return Some(CommitOutcome::Rebuild { state: Arc::clone(state), watermarks });
     }
-    let why = state.check(commit).err()?;
+    let why = state.check_commit(commit).err()?;
     Some(CommitOutcome::Invalid { state: Arc::clone(state), why })
 }
 

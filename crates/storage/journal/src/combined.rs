@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_runtime::clock::SharedClock;
 use ulid::Ulid;
 
-use crate::log::{Log, LogId, LogStore, OldLog};
+use crate::log::{LogId, LogStore, OldLog, WritableLog};
 use crate::{JournalError, JournalMetrics};
 
 /// A log store that creates new write-ahead logs in the currently configured store, and finds the logs of earlier runs in any of the
@@ -67,7 +67,7 @@ impl LogStore for CombinedLogStore {
         Ok(epochs.into_iter().collect())
     }
 
-    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
+    async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError> {
         self.current.create(log).await
     }
 

@@ -21,7 +21,7 @@ use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;
 use ulid::Ulid;
 
-use crate::log::{Log, LogId, LogStore, OldLog, PutError, is_ingester_name};
+use crate::log::{LogId, LogStore, OldLog, SegmentPutError, WritableLog, is_ingester_name};
 use crate::{JournalError, JournalMetrics};
 
 pub use faults::FileFaults;
@@ -143,7 +143,7 @@ impl LogStore for FileLogStore {
         Ok(epochs)
     }
 
-    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
+    async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError> {
         let shared = Arc::clone(&self.shared);
         let id = log.clone();
         let log = blocking(move || FileLog::create(shared, id)).await?;
@@ -197,11 +197,11 @@ impl FileLog {
 }
 
 #[async_trait]
-impl Log for FileLog {
-    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError> {
+impl WritableLog for FileLog {
+    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError> {
         match self.request(|reply| Command::Put { seq, bytes, reply }).await {
             Some(result) => result,
-            None => Err(PutError::Ended(self.writer_stopped())),
+            None => Err(SegmentPutError::Ended(self.writer_stopped())),
         }
     }
 

@@ -20,12 +20,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_model::TenantId;
-use flamelake_runtime::{SupervisorError, Tasks, boxed};
+use flamelake_runtime::{BackgroundTasks, SupervisorError, boxed};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::log::{Log, LogId, LogStore, is_ingester_name};
+use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
 use crate::{JournalConfig, JournalEntry, JournalError, OldEpoch};
 use uncovered::UncoveredBytes;
@@ -37,29 +37,29 @@ const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// Maximum number of written segments that wait to be loaded into the ingester's memory.
 const APPLY_QUEUE: usize = 4;
 
-/// A value that is passed to [`Apply::apply`] together with an entry. It stays in memory and is never written to the
+/// A value that is passed to [`DurableEntrySink::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
-pub type Attachment = Box<dyn std::any::Any + Send + Sync>;
+pub type EntryAttachment = Box<dyn std::any::Any + Send + Sync>;
 
 /// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
 /// memory).
-pub trait Apply: Send + Sync + 'static {
+pub trait DurableEntrySink: Send + Sync + 'static {
     /// Called when a new log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment numbers start
     /// again.
     ///
-    /// The first call happens before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
+    /// The first call happens before [`Journal::start_test_journal`] returns. Further calls happen only for a log on a disk, after a failed sync.
     fn epoch_began(&self, _log_name: &str) {}
 
     /// Receives the entries of the segment number `seq`. Called in the order of the segments, after each is durable and before its pushes
     /// are acknowledged. Runs on a blocking thread.
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>);
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>);
 }
 
 /// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
-    attachment: Option<Attachment>,
+    attachment: Option<EntryAttachment>,
     done: oneshot::Sender<Result<u64, JournalError>>,
     /// The push's share of `log.queue-bytes`, held until the push is in the ingester's memory.
     bytes_permit: OwnedSemaphorePermit,
@@ -75,7 +75,7 @@ pub struct Journal {
     queue_bytes: Arc<Semaphore>,
     slots: Arc<Semaphore>,
     stop: CancellationToken,
-    stages: Tasks,
+    stages: BackgroundTasks,
 }
 
 impl std::fmt::Debug for Journal {
@@ -94,14 +94,14 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<LateSegment>>,
+    late: Mutex<Option<LateConfirmedSegment>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
 /// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
-pub struct LateSegment {
+pub struct LateConfirmedSegment {
     /// Number of the segment.
     pub seq: u64,
     /// The segment's entries, in order.
@@ -111,18 +111,18 @@ pub struct LateSegment {
 #[derive(Clone)]
 struct OpenEpoch {
     id: LogId,
-    log: Arc<dyn Log>,
+    log: Arc<dyn WritableLog>,
 }
 
 impl Journal {
     /// Begins a new write-ahead log (an epoch) and writes an empty first segment, so that the log appears in listings. Replay the logs of
-    /// [`older_epochs`](crate::older_epochs) first.
+    /// [`open_older_epochs`](crate::open_older_epochs) first.
     #[boxed]
     pub async fn start(
         store: Arc<dyn LogStore>,
         ingester: &str,
         config: JournalConfig,
-        apply: Arc<dyn Apply>,
+        apply: Arc<dyn DurableEntrySink>,
     ) -> Result<Self, JournalError> {
         if !is_ingester_name(ingester) {
             let reason = format!("invalid ingester name {ingester:?}: use letters, digits, '-', '_' and '.'");
@@ -145,7 +145,7 @@ impl Journal {
         Ok(Self::run(shared, apply))
     }
 
-    fn run(shared: Arc<Shared>, apply: Arc<dyn Apply>) -> Self {
+    fn run(shared: Arc<Shared>, apply: Arc<dyn DurableEntrySink>) -> Self {
         let stop = CancellationToken::new();
         let entries = usize::try_from(shared.config.queue_entries).unwrap_or(usize::MAX).clamp(1, 1 << 20);
         let permits = shared.config.queue_bytes.as_usize() / PERMIT_BYTES;
@@ -155,7 +155,7 @@ impl Journal {
         // One slot is enough, because the collecting task sends the next group of pushes only when the writing task is about to be free.
         let (to_write, groups) = mpsc::channel(1);
         let (to_apply, durable) = mpsc::channel(APPLY_QUEUE);
-        let stages = Tasks::default();
+        let stages = BackgroundTasks::default();
         stages.spawn("log collector", &stop, collect::run(Arc::clone(&shared), waiting, to_write, stop.clone()));
         stages.spawn("log writer", &stop, write::run(Arc::clone(&shared), groups, to_apply, stop.clone()));
         stages.spawn("log applier", &stop, apply::run(apply, durable));
@@ -174,11 +174,15 @@ impl Journal {
     /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
     /// code `resource_exhausted` guarantees that it was not stored.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
-        self.append_with(entry, None).await
+        self.append_with_attachment(entry, None).await
     }
 
-    /// Like [`append`](Self::append). The attachment is passed to [`Apply::apply`] with the entry, or dropped if the entry is not applied.
-    pub async fn append_with(&self, entry: JournalEntry, attachment: Option<Attachment>) -> Result<u64, JournalError> {
+    /// Like [`append`](Self::append). The attachment is passed to [`DurableEntrySink::apply`] with the entry, or dropped if the entry is not applied.
+    pub async fn append_with_attachment(
+        &self,
+        entry: JournalEntry,
+        attachment: Option<EntryAttachment>,
+    ) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
         let done = self.enqueue(entry, attachment)?;
@@ -191,13 +195,13 @@ impl Journal {
     fn enqueue(
         &self,
         entry: JournalEntry,
-        attachment: Option<Attachment>,
+        attachment: Option<EntryAttachment>,
     ) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
-        let bytes = entry.bytes();
+        let bytes = entry.encoded_bytes();
         if bytes > ENTRY_BYTES_MAX {
             return Err(JournalError::TooLarge { bytes, bytes_max: ENTRY_BYTES_MAX });
         }
-        let uncovered = self.uncovered_bytes();
+        let uncovered = self.unflushed_bytes();
         let bytes_max = self.shared.config.bytes_max.0;
         if uncovered >= bytes_max {
             return Err(JournalError::UncoveredFull { bytes: uncovered, bytes_max });
@@ -221,7 +225,7 @@ impl Journal {
 
     /// Writes an empty segment to a new file or object, so that all earlier segments can be deleted. Returns the name
     /// of the log and the number of the new segment.
-    pub async fn cut(&self) -> Result<(String, u64), JournalError> {
+    pub async fn start_new_file(&self) -> Result<(String, u64), JournalError> {
         let open = self.shared.open.lock().clone();
         open.log.cut().await?;
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
@@ -232,32 +236,32 @@ impl Journal {
     }
 
     /// Returns the number of the last durable segment in the current log.
-    pub fn durable_seq(&self) -> u64 {
+    pub fn last_durable_seq(&self) -> u64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
     /// Returns the size of this process's log data that is not known to be in blocks. Data counts until it is passed to
-    /// [`delete_covered`](Self::delete_covered). Flush well before the size reaches `log.bytes-max`, at which pushes are refused.
-    pub fn uncovered_bytes(&self) -> u64 {
+    /// [`delete_flushed_segments`](Self::delete_flushed_segments). Flush well before the size reaches `log.bytes-max`, at which pushes are refused.
+    pub fn unflushed_bytes(&self) -> u64 {
         self.shared.uncovered.lock().bytes()
     }
 
     /// Returns, for each log, the last segment that must be flushed to blocks so that at most `keep_bytes` of log data
     /// remain. The map is empty if no more than that remains already.
-    pub fn oldest_segments(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
+    pub fn segments_to_flush(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }
 
     /// Deletes the segments of the current log up to and including the number `last_seq`, but never the newest segment. Their rows must
     /// already be in blocks, for every tenant.
-    pub async fn delete_covered(&self, last_seq: u64) -> Result<(), JournalError> {
-        self.delete_covered_of(&self.log_name(), last_seq).await
+    pub async fn delete_flushed_segments(&self, last_seq: u64) -> Result<(), JournalError> {
+        self.delete_flushed_segments_of_log(&self.log_name(), last_seq).await
     }
 
-    /// Like [`delete_covered`](Self::delete_covered), but for any log that this process has written, including those that accept no more
+    /// Like [`delete_flushed_segments`](Self::delete_flushed_segments), but for any log that this process has written, including those that accept no more
     /// writes.
     #[boxed]
-    pub async fn delete_covered_of(&self, log_name: &str, last_seq: u64) -> Result<(), JournalError> {
+    pub async fn delete_flushed_segments_of_log(&self, log_name: &str, last_seq: u64) -> Result<(), JournalError> {
         self.shared.mark_covered(log_name, last_seq);
         let open = self.shared.open.lock().clone();
         if open.id.name() == log_name && !self.is_ended(&open.id) {
@@ -288,7 +292,7 @@ impl Journal {
     /// log, or if this process was suspended for too long.
     ///
     /// For a log on a disk it never resolves, because a new log begins automatically after a failed write.
-    pub async fn failed(&self) -> JournalError {
+    pub async fn wait_until_unwritable(&self) -> JournalError {
         let mut failed = self.shared.failed.subscribe();
         match failed.wait_for(Option::is_some).await {
             Ok(error) => error.clone().unwrap_or(JournalError::Closed),
@@ -296,15 +300,15 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateSegment`]). The result is final after
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateConfirmedSegment`]). The result is final after
     /// [`close`](Self::close).
-    pub fn late_segment(&self) -> Option<LateSegment> {
+    pub fn late_confirmed_segment(&self) -> Option<LateConfirmedSegment> {
         self.shared.late.lock().clone()
     }
 
     /// Resolves if one of the journal's background tasks has died, which is a bug. This process can then no longer
     /// append.
-    pub async fn broken(&self) -> SupervisorError {
+    pub async fn wait_for_task_failure(&self) -> SupervisorError {
         self.stages.failed().await
     }
 

@@ -8,8 +8,8 @@
 //! 3. [`Journal`] is the open epoch, with group commit.
 //! 4. [`OldEpoch`] replays an earlier epoch.
 //!
-//! The crate knows nothing about heads, blocks or catalogs, and does not interpret frames. It delivers durable entries through [`Apply`],
-//! and learns what blocks cover through [`Journal::delete_covered`].
+//! The crate knows nothing about heads, blocks or catalogs, and does not interpret frames. It delivers durable entries through [`DurableEntrySink`],
+//! and learns what blocks cover through [`Journal::delete_flushed_segments`].
 
 mod config;
 mod error;
@@ -29,10 +29,10 @@ pub use combined::CombinedLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{Apply, Attachment, Journal, LateSegment};
+pub use journal::{DurableEntrySink, EntryAttachment, Journal, LateConfirmedSegment};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;
-pub use old_epoch::{OldEpoch, SegmentStream, older_epochs};
+pub use old_epoch::{OldEpoch, SegmentStream, open_older_epochs};
 pub use open::{log_folder, open_log_store};
 pub use segment::{JournalEntry, Segment, SegmentError};

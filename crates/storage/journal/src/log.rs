@@ -67,7 +67,7 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     async fn epochs(&self, ingester: &str) -> Result<Vec<Ulid>, JournalError>;
 
     /// Creates a new, empty log for the calling ingester to append to.
-    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError>;
+    async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError>;
 
     /// Opens a log that its ingester no longer writes.
     async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
@@ -75,7 +75,7 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
 
 /// Why a segment was not made durable.
 #[derive(Debug)]
-pub enum PutError {
+pub enum SegmentPutError {
     /// The segment was definitely not written. The next segment can reuse its number.
     NotWritten(JournalError),
     /// The log accepts no more writes. Whether this segment was written is unknown.
@@ -85,19 +85,20 @@ pub enum PutError {
     TooLate(JournalError),
 }
 
-impl From<PutError> for JournalError {
-    fn from(error: PutError) -> Self {
-        let (PutError::NotWritten(error) | PutError::Ended(error) | PutError::TooLate(error)) = error;
+impl From<SegmentPutError> for JournalError {
+    fn from(error: SegmentPutError) -> Self {
+        let (SegmentPutError::NotWritten(error) | SegmentPutError::Ended(error) | SegmentPutError::TooLate(error)) =
+            error;
         error
     }
 }
 
 /// A write-ahead log that is open for appending. Only the ingester that created it uses it. Make only one call at a time.
 #[async_trait]
-pub trait Log: Send + Sync + 'static {
+pub trait WritableLog: Send + Sync + 'static {
     /// Makes the segment number `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown.
     /// Do not cancel the call unless you will never write to this log again.
-    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError>;
+    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError>;
 
     /// Deletes segments up to and including `seq`, in ascending order, as far as the file layout allows. Never deletes the newest.
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError>;

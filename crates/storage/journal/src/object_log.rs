@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError, StoreTime};
+use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError, StoreClockEstimate};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use ulid::Ulid;
 
 use self::window::FetchWindow;
-use crate::log::{Log, LogId, LogStore, OldLog, PutError, SegmentStream};
+use crate::log::{LogId, LogStore, OldLog, SegmentPutError, SegmentStream, WritableLog};
 use crate::{JournalError, JournalMetrics, Segment};
 
 /// Maximum pause between attempts of a put whose outcome is unknown.
@@ -41,13 +41,13 @@ struct Shared {
     clock: SharedClock,
     metrics: JournalMetrics,
     tombstone_keep: Duration,
-    store_time: StoreTime,
+    store_time: StoreClockEstimate,
 }
 
 impl ObjectLogStore {
     /// Creates a store for the logs in `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, tombstone_keep: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
-        let store_time = StoreTime::new(Arc::clone(&clock));
+        let store_time = StoreClockEstimate::new(Arc::clone(&clock));
         Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep, store_time }) }
     }
 }
@@ -85,7 +85,7 @@ impl LogStore for ObjectLogStore {
         Ok(epochs)
     }
 
-    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
+    async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError> {
         let known = KnownChain { last: 0, at: Moment::now(&self.shared.clock), first: 1 };
         Ok(Box::new(ObjectLog { shared: Arc::clone(&self.shared), id: log.clone(), known: Mutex::new(known) }))
     }
@@ -145,7 +145,7 @@ impl Shared {
 
     async fn list_after(&self, log: &LogId, after: Option<&str>) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         let entries = self.bucket.list_after(&folder_of(log), after).await?;
-        self.store_time.observe(&entries);
+        self.store_time.observe_listing(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
@@ -204,16 +204,16 @@ impl ObjectLog {
     ///
     /// A put is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation. The log is listed once a
     /// quarter of that setting has passed, which leaves another quarter for the put.
-    async fn confirm_chain_end(&self, seq: u64) -> Result<(), PutError> {
+    async fn confirm_chain_end(&self, seq: u64) -> Result<(), SegmentPutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
         if seq == 1 || !stale {
             return Ok(());
         }
         let at = Moment::now(clock);
-        let listed = self.shared.list(&self.id).await.map_err(PutError::NotWritten)?;
+        let listed = self.shared.list(&self.id).await.map_err(SegmentPutError::NotWritten)?;
         if listed.last().map(|(last, _)| *last) != Some(seq - 1) {
-            return Err(PutError::Ended(self.sealed()));
+            return Err(SegmentPutError::Ended(self.sealed()));
         }
         self.known.lock().at = at;
         Ok(())
@@ -241,13 +241,13 @@ impl ObjectLog {
     }
 
     /// Retries until the outcome of the put is known, because a segment number must never be skipped.
-    async fn put_until_resolved(&self, seq: u64, bytes: &Bytes) -> Result<(), PutError> {
+    async fn put_until_resolved(&self, seq: u64, bytes: &Bytes) -> Result<(), SegmentPutError> {
         let mut backoff = Backoff::new(Duration::from_millis(50), PUT_PAUSE_MAX);
         loop {
             match self.attempt(seq, bytes, backoff.retries() == 0).await {
                 Ok(PutAttempt::Durable) => return Ok(()),
-                Ok(PutAttempt::Sealed) => return Err(PutError::Ended(self.sealed())),
-                Ok(PutAttempt::NotWritten(error)) => return Err(PutError::NotWritten(error)),
+                Ok(PutAttempt::Sealed) => return Err(SegmentPutError::Ended(self.sealed())),
+                Ok(PutAttempt::NotWritten(error)) => return Err(SegmentPutError::NotWritten(error)),
                 Ok(PutAttempt::Retry) if !backoff.is_at_max() => {}
                 Ok(PutAttempt::Retry) => {
                     let error = JournalError::Contradiction { key: key_of(&self.id, seq) };
@@ -266,8 +266,8 @@ impl ObjectLog {
 }
 
 #[async_trait]
-impl Log for ObjectLog {
-    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError> {
+impl WritableLog for ObjectLog {
+    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError> {
         self.confirm_chain_end(seq).await?;
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let known_at = self.known.lock().at;
@@ -276,7 +276,7 @@ impl Log for ObjectLog {
         // If this process was suspended for long, another process may have ended and deleted the log meanwhile. The put would then have
         // recreated a segment that is never read, so it cannot be trusted (docs/design/log.md#suspended-processes).
         if known_at.elapsed(clock) >= *tombstone_keep / 2 {
-            return Err(PutError::TooLate(self.sealed()));
+            return Err(SegmentPutError::TooLate(self.sealed()));
         }
         let mut known = self.known.lock();
         known.last = seq;
@@ -301,11 +301,11 @@ impl Log for ObjectLog {
     }
 
     async fn close(&self, seq: u64) -> Result<(), JournalError> {
-        let tombstone = Segment::tombstone(&self.id.ingester, self.id.epoch, seq);
+        let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, seq);
         match self.put(seq, tombstone).await {
             Ok(()) => Ok(()),
             // If another process has already written an end marker, the log is closed as intended.
-            Err(PutError::Ended(JournalError::Sealed { .. }) | PutError::TooLate(_)) => Ok(()),
+            Err(SegmentPutError::Ended(JournalError::Sealed { .. }) | SegmentPutError::TooLate(_)) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
@@ -328,7 +328,7 @@ impl OldObjectLog {
         let mut at = highest + 1;
         let mut absent = 0;
         while absent < ABSENT_MAX {
-            let tombstone = Segment::tombstone(&self.id.ingester, self.id.epoch, at);
+            let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, at);
             let put = self.shared.bucket.put_if_absent(&key_of(&self.id, at), tombstone).await?;
             if put == PutOutcome::Created {
                 return Ok(at);
@@ -493,7 +493,7 @@ impl OldLog for OldObjectLog {
         self.shared.delete(&self.id, &covered).await?;
         // Keep the end marker for longer than the log's ingester can be suspended. Without the marker, that ingester could wake up and
         // append again.
-        if !self.shared.store_time.is_older(&tombstone, self.shared.tombstone_keep) {
+        if !self.shared.store_time.is_object_older_than(&tombstone, self.shared.tombstone_keep) {
             return Ok(false);
         }
         self.shared.bucket.delete(&key_of(&self.id, highest)).await?;

@@ -26,7 +26,7 @@ impl std::fmt::Debug for OldEpoch {
 
 /// Opens all write-ahead logs of an ingester, oldest first. `except` is the name (`<ingester>/<epoch>`) of the log that is being written
 /// now, which is left out.
-pub async fn older_epochs(
+pub async fn open_older_epochs(
     store: &Arc<dyn LogStore>,
     ingester: &str,
     except: Option<&str>,
@@ -80,7 +80,7 @@ impl OldEpoch {
     }
 
     /// Returns the stored size of the log in bytes.
-    pub async fn bytes(&self) -> Result<u64, JournalError> {
+    pub async fn stored_bytes(&self) -> Result<u64, JournalError> {
         self.log.bytes().await
     }
 

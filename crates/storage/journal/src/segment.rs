@@ -39,7 +39,7 @@ pub struct JournalEntry {
 
 impl JournalEntry {
     /// Returns the encoded size of the entry, including framing. Limits are checked against it.
-    pub fn bytes(&self) -> usize {
+    pub fn encoded_bytes(&self) -> usize {
         8 + self.tenant.as_str().len() + self.frames.iter().map(|frame| 4 + frame.len()).sum::<usize>()
     }
 }
@@ -157,7 +157,7 @@ impl Segment {
     }
 
     /// Encodes a tombstone, which is an empty segment that marks the end of a log.
-    pub fn tombstone(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
+    pub fn encode_tombstone(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
@@ -271,7 +271,7 @@ fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     tenants.sort_unstable();
     tenants.dedup();
     raw.clear();
-    raw.reserve_exact(64 + entries.iter().map(JournalEntry::bytes).sum::<usize>());
+    raw.reserve_exact(64 + entries.iter().map(JournalEntry::encoded_bytes).sum::<usize>());
     raw.put_u16_le(u16::try_from(ingester.len()).expect("ingester names are short"));
     raw.put_slice(ingester.as_bytes());
     raw.put_u32_le(tenants.len() as u32);
@@ -439,7 +439,7 @@ mod tests {
 
     #[test]
     fn tombstones_are_known() {
-        let bytes = Segment::tombstone("one", Ulid::nil(), 4);
+        let bytes = Segment::encode_tombstone("one", Ulid::nil(), 4);
         assert!(Segment::is_tombstone(&bytes) && !Segment::is_tombstone(&encode(&[])));
         assert!(Segment::decode(&bytes).unwrap().tombstone);
     }

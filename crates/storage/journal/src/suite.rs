@@ -9,15 +9,15 @@ use flamelake_model::TenantId;
 use futures::StreamExt;
 use parking_lot::Mutex;
 
-use crate::log::PutError;
+use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    Apply, Attachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch, Segment,
-    older_epochs,
+    DurableEntrySink, EntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch,
+    Segment, open_older_epochs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
-pub async fn run<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
+pub async fn run_conformance_suite<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
     acknowledged_entries_come_back(&open).await;
     a_crash_loses_nothing_acknowledged(&open).await;
     covered_segments_go_and_the_newest_stays(&open).await;
@@ -27,41 +27,41 @@ pub async fn run<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
 
 /// A test replacement for the ingester's memory in tests. It records the durable entries that the log delivers to it.
 #[derive(Debug, Default)]
-pub struct Head {
+pub struct RecordingEntrySink {
     applied: Mutex<Vec<(u64, JournalEntry)>>,
     epochs: Mutex<Vec<String>>,
 }
 
-impl Head {
+impl RecordingEntrySink {
     /// Returns all entries that the log has delivered, in order, each with the number of its segment.
-    pub fn applied(&self) -> Vec<(u64, JournalEntry)> {
+    pub fn applied_entries(&self) -> Vec<(u64, JournalEntry)> {
         self.applied.lock().clone()
     }
 
     /// Returns the names (`<ingester>/<epoch>`) of the logs that have begun.
-    pub fn epochs(&self) -> Vec<String> {
+    pub fn started_log_names(&self) -> Vec<String> {
         self.epochs.lock().clone()
     }
 }
 
-impl Apply for Head {
+impl DurableEntrySink for RecordingEntrySink {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(log_name.to_owned());
     }
 
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>) {
         self.applied.lock().extend(entries.into_iter().map(|(entry, _)| (seq, entry)));
     }
 }
 
 /// Builds a log entry that holds `text` in place of an encoded profile.
-pub fn entry(tenant: &str, text: &str) -> JournalEntry {
+pub fn text_entry(tenant: &str, text: &str) -> JournalEntry {
     let tenant = TenantId::parse(tenant).expect("a valid tenant");
     JournalEntry { tenant, frames: vec![Bytes::copy_from_slice(text.as_bytes())] }
 }
 
 /// Generates incompressible text.
-pub fn noise(seed: u64, length: usize) -> String {
+pub fn incompressible_text(seed: u64, length: usize) -> String {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = || {
         state ^= state << 13;
@@ -73,10 +73,11 @@ pub fn noise(seed: u64, length: usize) -> String {
 }
 
 /// Starts a write-ahead log for an ingester named `one`. Returns it with the recorder that receives its durable entries.
-pub async fn start(store: &Arc<dyn LogStore>) -> (Journal, Arc<Head>) {
-    let head = Arc::new(Head::default());
+pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<RecordingEntrySink>) {
+    let head = Arc::new(RecordingEntrySink::default());
     let config = JournalConfig { flush_interval: std::time::Duration::from_micros(1), ..JournalConfig::default() };
-    let journal = Journal::start(Arc::clone(store), "one", config, Arc::clone(&head) as Arc<dyn Apply>).await.unwrap();
+    let journal =
+        Journal::start(Arc::clone(store), "one", config, Arc::clone(&head) as Arc<dyn DurableEntrySink>).await.unwrap();
     (journal, head)
 }
 
@@ -98,52 +99,55 @@ pub async fn replay_entries(epoch: &OldEpoch, after: u64) -> Vec<(u64, JournalEn
 
 async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
-    let (journal, head) = start(&store).await;
-    let pushes = (0..100).map(|number| journal.append(entry(["a", "b"][number % 2], &format!("push {number}"))));
+    let (journal, head) = start_test_journal(&store).await;
+    let pushes = (0..100).map(|number| journal.append(text_entry(["a", "b"][number % 2], &format!("push {number}"))));
     let seqs: Vec<u64> = futures::future::join_all(pushes).await.into_iter().map(Result::unwrap).collect();
     assert!(seqs.is_sorted() && seqs[0] == 2, "numbers ascend and start behind the empty segment: {seqs:?}");
-    assert_eq!(journal.durable_seq(), *seqs.last().unwrap());
-    assert_eq!(head.epochs(), [journal.log_name()]);
-    assert!(journal.uncovered_bytes() > 0);
+    assert_eq!(journal.last_durable_seq(), *seqs.last().unwrap());
+    assert_eq!(head.started_log_names(), [journal.log_name()]);
+    assert!(journal.unflushed_bytes() > 0);
     let name = journal.log_name();
-    let applied = head.applied();
+    let applied = head.applied_entries();
     assert_eq!(applied.len(), 100);
-    assert!(older_epochs(&store, "one", Some(&name)).await.unwrap().is_empty(), "the open epoch is not an old one");
+    assert!(
+        open_older_epochs(&store, "one", Some(&name)).await.unwrap().is_empty(),
+        "the open epoch is not an old one"
+    );
     journal.close().await;
-    assert!(matches!(journal.append(entry("a", "late")).await, Err(JournalError::Closed)));
+    assert!(matches!(journal.append(text_entry("a", "late")).await, Err(JournalError::Closed)));
     drop((journal, store));
 
     let store = open().await;
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
     assert_eq!(epochs.iter().map(OldEpoch::log_name).collect::<Vec<_>>(), [name]);
     assert_eq!(replay_entries(&epochs[0], 0).await, applied);
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
     assert_eq!(replay_entries(&epochs[0], half).await, rest);
     assert_eq!(epochs[0].seal().await.unwrap(), *seqs.last().unwrap(), "sealing twice changes nothing");
-    assert!(epochs[0].bytes().await.unwrap() > 0);
+    assert!(epochs[0].stored_bytes().await.unwrap() > 0);
     epochs[0].delete().await.unwrap();
     assert!(replay(&epochs[0], 0).await.is_empty());
 }
 
 async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
-    let (journal, head) = start(&store).await;
+    let (journal, head) = start_test_journal(&store).await;
     let name = journal.log_name();
     for number in 0..5 {
-        journal.append(entry("a", &format!("push {number}"))).await.unwrap();
+        journal.append(text_entry("a", &format!("push {number}"))).await.unwrap();
     }
-    let applied = head.applied();
+    let applied = head.applied_entries();
     drop((journal, store));
 
     let store = open().await;
-    let (next, _) = start(&store).await;
+    let (next, _) = start_test_journal(&store).await;
     assert!(next.log_name() > name, "a fresh epoch is above the older ones");
-    let epochs = older_epochs(&store, "one", Some(&next.log_name())).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", Some(&next.log_name())).await.unwrap();
     let crashed = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
     assert_eq!(replay_entries(crashed, 0).await, applied);
     next.close().await;
-    for epoch in older_epochs(&store, "one", None).await.unwrap() {
+    for epoch in open_older_epochs(&store, "one", None).await.unwrap() {
         epoch.seal().await.unwrap();
         epoch.delete().await.unwrap();
     }
@@ -151,25 +155,25 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
 
 async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
-    let (journal, _) = start(&store).await;
+    let (journal, _) = start_test_journal(&store).await;
     // Write incompressible data, so that a log on a disk with small files has to rotate them.
     for number in 0..20u64 {
-        let text = noise(number, 2000);
-        journal.append(entry("a", &text)).await.unwrap();
+        let text = incompressible_text(number, 2000);
+        journal.append(text_entry("a", &text)).await.unwrap();
     }
-    let last = journal.durable_seq();
-    journal.delete_covered(last).await.unwrap();
-    assert_eq!(journal.uncovered_bytes(), 0);
+    let last = journal.last_durable_seq();
+    journal.delete_flushed_segments(last).await.unwrap();
+    assert_eq!(journal.unflushed_bytes(), 0);
     let name = journal.log_name();
-    journal.append(entry("a", "after")).await.unwrap();
+    journal.append(text_entry("a", "after")).await.unwrap();
     drop((journal, store));
 
     let store = open().await;
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
     let epoch = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
     let left = replay_entries(epoch, 0).await;
     assert!(left.len() < 20, "covered segments are gone: {}", left.len());
-    assert_eq!(left.last().unwrap(), &(last + 1, entry("a", "after")));
+    assert_eq!(left.last().unwrap(), &(last + 1, text_entry("a", "after")));
     for epoch in epochs {
         epoch.seal().await.unwrap();
         epoch.delete().await.unwrap();
@@ -180,7 +184,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     let store = open().await;
     let id = LogId { ingester: "two".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
     let log = store.create(&id).await.unwrap();
-    let segment = |seq| PackedBody::pack("two", &[entry("a", "x")]).finish(id.epoch, seq);
+    let segment = |seq| PackedBody::pack("two", &[text_entry("a", "x")]).finish(id.epoch, seq);
     for seq in 1..=3 {
         log.put(seq, segment(seq)).await.unwrap();
     }
@@ -193,7 +197,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     if !store.can_restart_epoch() {
         // The second handle simulates an ingester that has not noticed that another process has ended its log.
         let asleep = store.create(&id).await.unwrap();
-        assert!(matches!(asleep.put(4, segment(4)).await, Err(PutError::Ended(JournalError::Sealed { .. }))));
+        assert!(matches!(asleep.put(4, segment(4)).await, Err(SegmentPutError::Ended(JournalError::Sealed { .. }))));
     }
     old.delete().await.unwrap();
 }
@@ -201,7 +205,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
 async fn names_are_checked<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
     for bad in ["", "..", "a/b", "a b", ".x"] {
-        let head: Arc<dyn Apply> = Arc::new(Head::default());
+        let head: Arc<dyn DurableEntrySink> = Arc::new(RecordingEntrySink::default());
         let started = Journal::start(Arc::clone(&store), bad, JournalConfig::default(), head).await;
         assert!(matches!(started, Err(JournalError::Config { .. })), "{bad:?}");
     }

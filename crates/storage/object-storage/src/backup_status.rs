@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bucket, StorageError};
 
 /// The key of the object with the backup status, at the root of the bucket.
-pub const KEY: &str = "last-backup.json";
+pub const BACKUP_STATUS_KEY: &str = "last-backup.json";
 /// Used in place of a tenant name in the backup status. It stands for all tenants that are not listed by name, and for data that belongs to
 /// no tenant.
 pub const ALL_TENANTS: &str = "*";
@@ -38,7 +38,7 @@ pub struct BackupTimes {
     pub failed_at_ms: Option<i64>,
 }
 
-/// The result of one backup run, which [`record`] adds to the stored status.
+/// The result of one backup run, which [`record_backup_run`] adds to the stored status.
 #[derive(Clone, Debug, Default)]
 pub struct BackupRun {
     /// The destination of the backup.
@@ -103,8 +103,8 @@ impl BackupStatus {
 
 /// Reads the backup status. Returns `None` if no run has been recorded. A damaged object is returned as a status
 /// without any successful backup.
-pub async fn read(bucket: &Bucket) -> Result<Option<BackupStatus>, StorageError> {
-    match bucket.get(KEY).await {
+pub async fn read_backup_status(bucket: &Bucket) -> Result<Option<BackupStatus>, StorageError> {
+    match bucket.get(BACKUP_STATUS_KEY).await {
         Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes).unwrap_or_default())),
         Err(StorageError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error),
@@ -113,19 +113,19 @@ pub async fn read(bucket: &Bucket) -> Result<Option<BackupStatus>, StorageError>
 
 /// Updates the stored backup status with the result of one run. Entries of other destinations and tenants are not
 /// changed.
-pub async fn record(bucket: &Bucket, run: &BackupRun) -> Result<(), StorageError> {
+pub async fn record_backup_run(bucket: &Bucket, run: &BackupRun) -> Result<(), StorageError> {
     // Two jobs can finish at the same time and overwrite each other, so read the status back until it contains this
     // run.
     for _ in 0..ATTEMPTS_MAX {
-        let stored = read(bucket).await?.unwrap_or_default();
+        let stored = read_backup_status(bucket).await?.unwrap_or_default();
         let mut status = stored.clone();
         status.apply(run);
         if status == stored {
             break;
         } else if status == BackupStatus::default() {
-            bucket.delete(KEY).await?;
+            bucket.delete(BACKUP_STATUS_KEY).await?;
         } else {
-            bucket.put(KEY, serde_json::json!(status).to_string().into()).await?;
+            bucket.put(BACKUP_STATUS_KEY, serde_json::json!(status).to_string().into()).await?;
         }
     }
     Ok(())
@@ -142,20 +142,20 @@ mod tests {
         let outcomes = BTreeMap::from_iter(outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)));
         let covers_all = outcomes.get(ALL_TENANTS).is_some_and(|outcome| *outcome != Failed);
         let run = BackupRun { place: place.to_owned(), began_ms: at_ms, ended_ms: at_ms, covers_all, outcomes };
-        record(bucket, &run).await.unwrap();
-        let worst = read(bucket).await.unwrap().unwrap_or_default().worst;
+        record_backup_run(bucket, &run).await.unwrap();
+        let worst = read_backup_status(bucket).await.unwrap().unwrap_or_default().worst;
         [worst.succeeded_at_ms, worst.failed_at_ms]
     }
 
     #[tokio::test]
     async fn a_failure_keeps_the_last_success_and_a_success_clears_the_failure() {
         let bucket = Bucket::in_memory();
-        assert_eq!(read(&bucket).await.unwrap(), None);
+        assert_eq!(read_backup_status(&bucket).await.unwrap(), None);
         assert_eq!(play(&bucket, "a", 1, &[("*", Failed)]).await, [None, Some(1)]);
         assert_eq!(play(&bucket, "a", 2, &[("*", Succeeded)]).await, [Some(2), None]);
         assert_eq!(play(&bucket, "a", 3, &[("*", Failed)]).await, [Some(2), Some(3)]);
-        bucket.put(KEY, "{".into()).await.unwrap();
-        assert_eq!(read(&bucket).await.unwrap(), Some(BackupStatus::default()));
+        bucket.put(BACKUP_STATUS_KEY, "{".into()).await.unwrap();
+        assert_eq!(read_backup_status(&bucket).await.unwrap(), Some(BackupStatus::default()));
     }
 
     #[tokio::test]
@@ -168,13 +168,13 @@ mod tests {
         assert_eq!(play(&bucket, "a", 5, &[("trial", Succeeded)]).await, [Some(2), None]);
         assert_eq!(play(&bucket, "a", 6, &[("*", Retired)]).await, [Some(3), None]);
         play(&bucket, "b", 7, &[("*", Retired)]).await;
-        assert_eq!(read(&bucket).await.unwrap(), None);
+        assert_eq!(read_backup_status(&bucket).await.unwrap(), None);
     }
 
     #[tokio::test]
     async fn the_success_that_release_0_3_0_has_recorded_is_kept() {
         let bucket = Bucket::in_memory();
-        bucket.put(KEY, r#"{"succeeded_at_ms":1,"failed_at_ms":null}"#.into()).await.unwrap();
+        bucket.put(BACKUP_STATUS_KEY, r#"{"succeeded_at_ms":1,"failed_at_ms":null}"#.into()).await.unwrap();
         assert_eq!(play(&bucket, "once", 2, &[("*", Retired)]).await, [Some(1), None]);
         assert_eq!(play(&bucket, "a", 3, &[("*", Failed)]).await, [Some(1), Some(3)]);
     }

@@ -23,10 +23,10 @@ use prometheus::Registry;
 use tokio::sync::Semaphore;
 use tracing::{Instrument as _, Span};
 
-use self::arbiter::Arbiter;
+use self::arbiter::CreateArbiter;
 use self::local_cache::LocalCache;
-use self::upload::Upload;
-use crate::disk::{Disk, FreeSpace};
+use self::upload::ObjectUpload;
+use crate::disk::{Disk, FreeSpaceLevel};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::metrics::Metrics;
@@ -120,7 +120,7 @@ struct Inner {
     hedges: Arc<HedgeBudget>,
     spare_requests: Arc<Semaphore>,
     /// Decides between concurrent creates of the same key. It is set only for a store without conditional creates.
-    arbiter: Option<Arc<dyn Arbiter>>,
+    arbiter: Option<Arc<dyn CreateArbiter>>,
     local_cache: Option<LocalCache>,
     disk: Option<Arc<Disk>>,
 }
@@ -135,7 +135,7 @@ impl Bucket {
     /// Creates an empty bucket in memory, for tests and `storage.backend=in-memory`.
     pub fn in_memory() -> Self {
         let store = Arc::new(object_store::memory::InMemory::new());
-        Self::from_store(store, RetryPolicy::once(), BucketDeps::default())
+        Self::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default())
     }
 
     /// Wraps any store, such as a [faulty](crate::faulty) one.
@@ -181,7 +181,7 @@ impl Bucket {
 
     /// Makes an external service (`arbiter`) decide which of several concurrent put-if-absent calls succeeds. Use it for stores that lack
     /// conditional creates.
-    pub fn with_arbiter(self, arbiter: Arc<dyn Arbiter>) -> Self {
+    pub fn with_arbiter(self, arbiter: Arc<dyn CreateArbiter>) -> Self {
         Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
 
@@ -238,17 +238,17 @@ impl Bucket {
     }
 
     /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
-    pub fn free_space(&self) -> FreeSpace {
-        self.inner.disk.as_ref().map_or(FreeSpace::Enough, |disk| disk.free_space(&self.inner.clock))
+    pub fn free_space(&self) -> FreeSpaceLevel {
+        self.inner.disk.as_ref().map_or(FreeSpaceLevel::Enough, |disk| disk.free_space(&self.inner.clock))
     }
 
     /// Fails if the disk has only its reserve left (`storage.filesystem.reserve-bytes`). That space is kept for flushes, deletes and
     /// commits. Call this before accepting new data.
     pub fn check_free_space(&self) -> Result<(), StorageError> {
-        if self.free_space() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
+        if self.free_space() == FreeSpaceLevel::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
 
-    pub(crate) fn arbiter(&self) -> Option<Arc<dyn Arbiter>> {
+    pub(crate) fn arbiter(&self) -> Option<Arc<dyn CreateArbiter>> {
         self.inner.arbiter.clone()
     }
 
@@ -295,7 +295,7 @@ impl Bucket {
     }
 
     /// Returns how many bytes [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between nearby ranges.
-    pub fn bytes_to_get(&self, ranges: &[Range<u64>]) -> u64 {
+    pub fn bytes_fetched_for_ranges(&self, ranges: &[Range<u64>]) -> u64 {
         let sum = |ranges: &[Range<u64>]| ranges.iter().map(|range| range.end.saturating_sub(range.start)).sum();
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }
@@ -395,14 +395,14 @@ impl Bucket {
         Ok(())
     }
 
-    /// Starts a multipart upload, which replaces any existing object. It is invisible until [`Upload::finish`]. Use it only for names that
+    /// Starts a multipart upload, which replaces any existing object. It is invisible until [`ObjectUpload::finish`]. Use it only for names that
     /// no other writer uses.
     #[boxed]
-    pub async fn upload(&self, key: &str) -> Result<Upload, StorageError> {
+    pub async fn start_upload(&self, key: &str) -> Result<ObjectUpload, StorageError> {
         let path = self.path("upload", key)?;
         let store = self.inner.uploads.as_ref().unwrap_or(&self.inner.store);
         let upload = self.request("upload", key, 0, || store.put_multipart(&path)).await?;
-        Ok(Upload::new(self.clone(), key, upload))
+        Ok(ObjectUpload::new(self.clone(), key, upload))
     }
 
     /// Copies an object within the store, replacing any existing target.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use flamelake_config::{ByteSize, Secret, Word};
+use flamelake_config::{ByteSize, KeywordValue, Secret};
 
 flamelake_config::section! {
     /// Object storage: where blocks, catalogs and, in a cluster, logs are stored.
     pub struct StorageConfig {
         /// Type of the object store: `filesystem`, `s3`, `gcs`, `azure`, or `in-memory`, whose data is lost when the process ends.
-        "storage.backend" => pub backend: Word = "filesystem".into(),
+        "storage.backend" => pub backend: KeywordValue = "filesystem".into(),
         /// Folder of the bucket in which all objects are stored. It can contain letters, digits, `-`, `_`, `.` and `/`. Empty: the root of
         /// the bucket.
         "storage.prefix" => pub prefix: String = String::new(),
@@ -68,7 +68,7 @@ flamelake_config::section! {
         /// custom endpoint accepts. The path is always used with an IP address, and on AWS for a bucket name with dots.
         "storage.s3.force-path-style" => pub force_path_style: bool = false,
         /// Server-side encryption to request: `SSE-S3` or `SSE-KMS`. Empty: the default of the bucket.
-        "storage.s3.sse.type" => pub sse_type: Word = Word::default(),
+        "storage.s3.sse.type" => pub sse_type: KeywordValue = KeywordValue::default(),
         /// ID of the key for `SSE-KMS`. Empty: the default key.
         "storage.s3.sse.kms-key-id" => pub sse_kms_key_id: String = String::new(),
     }

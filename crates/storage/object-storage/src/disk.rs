@@ -16,7 +16,7 @@ const PLENTY_FOR_MS: u64 = 1000;
 
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FreeSpace {
+pub enum FreeSpaceLevel {
     /// The free space is at or below the reserve (`storage.filesystem.reserve-bytes`). New data is refused.
     Reserve,
     /// The free space is below twice the reserve. Expired data is deleted without waiting for its grace period.
@@ -39,14 +39,14 @@ impl Disk {
         Self { folder, reserve_bytes_max, has_plenty_until_ms: AtomicU64::new(0) }
     }
 
-    pub(crate) fn free_space(&self, clock: &SharedClock) -> FreeSpace {
+    pub(crate) fn free_space(&self, clock: &SharedClock) -> FreeSpaceLevel {
         let now_ms = u64::try_from(clock.monotonic().as_millis()).unwrap_or(u64::MAX);
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
-            return FreeSpace::Enough;
+            return FreeSpaceLevel::Enough;
         }
         // If the free space cannot be measured, assume that there is enough. Reporting low space would make the compactor delete expired
         // blocks without their grace period.
-        let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpace::Enough };
+        let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpaceLevel::Enough };
         let available = stats.available_space();
         let size = stats.total_space();
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
@@ -57,11 +57,11 @@ impl Disk {
 }
 
 /// Classifies the free space. A file system that reports no size, as some network file systems do, has no reserve.
-fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpace {
+fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpaceLevel {
     match reserve_bytes_max.min(size / RESERVE_SHARE) {
-        reserve if available < reserve => FreeSpace::Reserve,
-        reserve if available < 2 * reserve => FreeSpace::Little,
-        _ => FreeSpace::Enough,
+        reserve if available < reserve => FreeSpaceLevel::Reserve,
+        reserve if available < 2 * reserve => FreeSpaceLevel::Little,
+        _ => FreeSpaceLevel::Enough,
     }
 }
 
@@ -72,13 +72,13 @@ mod tests {
     #[test]
     fn the_reserve_is_the_smaller_of_the_key_and_a_twentieth() {
         const GIB: u64 = 1 << 30;
-        assert_eq!(classify_free_space(40, 1000, GIB), FreeSpace::Reserve);
-        assert_eq!(classify_free_space(90, 1000, GIB), FreeSpace::Little);
-        assert_eq!(classify_free_space(100, 1000, GIB), FreeSpace::Enough);
+        assert_eq!(classify_free_space(40, 1000, GIB), FreeSpaceLevel::Reserve);
+        assert_eq!(classify_free_space(90, 1000, GIB), FreeSpaceLevel::Little);
+        assert_eq!(classify_free_space(100, 1000, GIB), FreeSpaceLevel::Enough);
         // With 3 % of a large disk free, there is still enough space, and nothing needs to be deleted early.
-        assert_eq!(classify_free_space(30 * GIB, 1000 * GIB, GIB), FreeSpace::Enough);
-        assert_eq!(classify_free_space(GIB - 1, 1000 * GIB, GIB), FreeSpace::Reserve);
-        assert_eq!(classify_free_space(0, 1000, 0), FreeSpace::Enough);
-        assert_eq!(classify_free_space(0, 0, GIB), FreeSpace::Enough);
+        assert_eq!(classify_free_space(30 * GIB, 1000 * GIB, GIB), FreeSpaceLevel::Enough);
+        assert_eq!(classify_free_space(GIB - 1, 1000 * GIB, GIB), FreeSpaceLevel::Reserve);
+        assert_eq!(classify_free_space(0, 1000, 0), FreeSpaceLevel::Enough);
+        assert_eq!(classify_free_space(0, 0, GIB), FreeSpaceLevel::Enough);
     }
 }

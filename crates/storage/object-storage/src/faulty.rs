@@ -24,7 +24,7 @@ const DELETES_PER_REQUEST: usize = 1000;
 
 /// A fault to inject into a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum StorageFault {
     /// The request fails without any effect.
     Fail,
     /// The request takes effect, but returns an error.
@@ -47,7 +47,7 @@ pub enum Fault {
 
 /// The kind of request that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
+pub enum StorageOperation {
     /// Reads of any kind, HEAD included.
     Get,
     /// Writes that may overwrite.
@@ -63,9 +63,9 @@ pub enum Operation {
 /// One planned fault.
 #[derive(Clone, Debug)]
 struct Plan {
-    operations: Vec<Operation>,
+    operations: Vec<StorageOperation>,
     key_part: String,
-    fault: Fault,
+    fault: StorageFault,
     when: When,
     /// Number of matching requests so far.
     matched: usize,
@@ -94,7 +94,7 @@ impl Plan {
 
 /// The planned faults of a [`FaultyStore`]. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Faults {
+pub struct StorageFaults {
     schedule: Arc<Mutex<Schedule>>,
 }
 
@@ -104,13 +104,13 @@ struct Schedule {
     rng: StdRng,
 }
 
-impl Default for Faults {
+impl Default for StorageFaults {
     fn default() -> Self {
         Self::with_seed(0)
     }
 }
 
-impl Faults {
+impl StorageFaults {
     fn with_seed(seed: u64) -> Self {
         Self { schedule: Arc::new(Mutex::new(Schedule { plans: Vec::new(), rng: StdRng::seed_from_u64(seed) })) }
     }
@@ -120,12 +120,19 @@ impl Faults {
     }
 
     /// Injects the fault into the next `times` operations of this kind.
-    pub fn next(&self, operation: Operation, times: usize, fault: Fault) {
-        self.plan(operation, "", 0, times, fault);
+    pub fn inject_next(&self, operation: StorageOperation, times: usize, fault: StorageFault) {
+        self.inject_for_keys(operation, "", 0, times, fault);
     }
 
     /// Injects the fault into `times` operations of this kind on keys that contain `key_part`, after skipping the first `skip`.
-    pub fn plan(&self, operation: Operation, key_part: &str, skip: usize, times: usize, fault: Fault) {
+    pub fn inject_for_keys(
+        &self,
+        operation: StorageOperation,
+        key_part: &str,
+        skip: usize,
+        times: usize,
+        fault: StorageFault,
+    ) {
         let when = When::Between { skip, times };
         self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, matched: 0 });
     }
@@ -136,7 +143,7 @@ impl Faults {
     }
 
     /// Returns the total delay for a request, and the first other fault that fires.
-    fn take(&self, operation: Operation, key: &str) -> (Duration, Option<Fault>) {
+    fn take(&self, operation: StorageOperation, key: &str) -> (Duration, Option<StorageFault>) {
         let mut schedule = self.schedule.lock().unwrap_or_else(PoisonError::into_inner);
         let Schedule { plans, rng } = &mut *schedule;
         let mut delay = Duration::ZERO;
@@ -145,7 +152,7 @@ impl Faults {
                 continue;
             }
             match &plan.fault {
-                Fault::Delay(time) => delay += *time,
+                StorageFault::Delay(time) => delay += *time,
                 fault => return (delay, Some(fault.clone())),
             }
         }
@@ -153,7 +160,12 @@ impl Faults {
     }
 
     /// Runs a request, and injects the faults that are planned for it.
-    async fn run<T>(&self, operation: Operation, key: &str, request: impl Future<Output = Result<T>>) -> Result<T> {
+    async fn run<T>(
+        &self,
+        operation: StorageOperation,
+        key: &str,
+        request: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         let (delay, fault) = self.take(operation, key);
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
@@ -162,30 +174,30 @@ impl Faults {
     }
 
     async fn inject<T>(
-        fault: Option<Fault>,
-        operation: Operation,
+        fault: Option<StorageFault>,
+        operation: StorageOperation,
         key: &str,
         request: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         match fault {
-            None | Some(Fault::Delay(_)) => request.await,
-            Some(Fault::Fail) => Err(injected("failed on purpose")),
-            Some(Fault::LoseAnswer) => {
+            None | Some(StorageFault::Delay(_)) => request.await,
+            Some(StorageFault::Fail) => Err(injected("failed on purpose")),
+            Some(StorageFault::LoseAnswer) => {
                 request.await?;
                 Err(injected("answer lost on purpose"))
             }
-            Some(Fault::Conflict) => Err(Error::AlreadyExists {
+            Some(StorageFault::Conflict) => Err(Error::AlreadyExists {
                 path: key.to_owned(),
                 source: format!("{STATUS_PREFIX}409 Conflict").into(),
             }),
-            Some(Fault::OutOfSpace) => {
+            Some(StorageFault::OutOfSpace) => {
                 let source = Box::new(std::io::Error::from(std::io::ErrorKind::StorageFull));
                 Err(Error::Generic { store: "faulty", source })
             }
-            Some(Fault::Hang) => std::future::pending().await,
-            Some(Fault::Panic) => panic!("panics on purpose: {operation:?} {key}"),
-            Some(Fault::AbortBefore) => abort(operation, key),
-            Some(Fault::AbortAfter) => {
+            Some(StorageFault::Hang) => std::future::pending().await,
+            Some(StorageFault::Panic) => panic!("panics on purpose: {operation:?} {key}"),
+            Some(StorageFault::AbortBefore) => abort(operation, key),
+            Some(StorageFault::AbortAfter) => {
                 let _ = request.await;
                 abort(operation, key)
             }
@@ -194,26 +206,27 @@ impl Faults {
 }
 
 /// Ends the process like a kill, without closing or flushing anything.
-fn abort(operation: Operation, key: &str) -> ! {
+fn abort(operation: StorageOperation, key: &str) -> ! {
     tracing::warn!(?operation, key, "aborting the process on purpose, as testing.storage-faults requests");
     std::process::abort()
 }
 
-/// Wraps an object store and injects the planned [`Faults`] into its requests.
+/// Wraps an object store and injects the planned [`StorageFaults`] into its requests.
 pub struct FaultyStore {
     inner: Arc<dyn ObjectStore>,
-    faults: Faults,
+    faults: StorageFaults,
 }
 
 impl FaultyStore {
     /// Wraps a store. Plan failures through a clone of `faults`.
-    pub fn new(inner: Arc<dyn ObjectStore>, faults: Faults) -> Self {
+    pub fn new(inner: Arc<dyn ObjectStore>, faults: StorageFaults) -> Self {
         Self { inner, faults }
     }
 }
 
-async fn delete_some(inner: Arc<dyn ObjectStore>, faults: Faults, some: Vec<Path>) -> Result<Vec<Result<Path>>> {
-    let matched: Vec<_> = some.iter().map(|location| faults.take(Operation::Delete, location.as_ref())).collect();
+async fn delete_some(inner: Arc<dyn ObjectStore>, faults: StorageFaults, some: Vec<Path>) -> Result<Vec<Result<Path>>> {
+    let matched: Vec<_> =
+        some.iter().map(|location| faults.take(StorageOperation::Delete, location.as_ref())).collect();
     let delay = matched.iter().map(|(delay, _)| *delay).max().unwrap_or_default();
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
@@ -225,7 +238,7 @@ async fn delete_some(inner: Arc<dyn ObjectStore>, faults: Faults, some: Vec<Path
     for (location, (_, fault)) in some.into_iter().zip(matched) {
         let mut deleted = inner.delete_stream(stream::iter([Ok(location.clone())]).boxed());
         let request = async { deleted.next().await.unwrap_or_else(|| Ok(location.clone())) };
-        outcomes.push(Faults::inject(fault, Operation::Delete, location.as_ref(), request).await);
+        outcomes.push(StorageFaults::inject(fault, StorageOperation::Delete, location.as_ref(), request).await);
     }
     Ok(outcomes)
 }
@@ -249,20 +262,20 @@ impl fmt::Display for FaultyStore {
 #[async_trait::async_trait]
 impl ObjectStore for FaultyStore {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
-        let operation = if opts.mode == PutMode::Create { Operation::Create } else { Operation::Put };
+        let operation = if opts.mode == PutMode::Create { StorageOperation::Create } else { StorageOperation::Put };
         self.faults.run(operation, location.as_ref(), self.inner.put_opts(location, payload, opts)).await
     }
 
     async fn put_multipart_opts(&self, location: &Path, opts: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        self.faults.run(Operation::Put, location.as_ref(), self.inner.put_multipart_opts(location, opts)).await
+        self.faults.run(StorageOperation::Put, location.as_ref(), self.inner.put_multipart_opts(location, opts)).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        self.faults.run(Operation::Get, location.as_ref(), self.inner.get_opts(location, options)).await
+        self.faults.run(StorageOperation::Get, location.as_ref(), self.inner.get_opts(location, options)).await
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.faults.run(Operation::Get, location.as_ref(), self.inner.get_ranges(location, ranges)).await
+        self.faults.run(StorageOperation::Get, location.as_ref(), self.inner.get_ranges(location, ranges)).await
     }
 
     /// A bulk delete is delayed by the longest delay among its keys. Other faults apply to each key separately.
@@ -282,16 +295,16 @@ impl ObjectStore for FaultyStore {
         let listing = self.inner.list(prefix);
         let faults = self.faults.clone();
         let key = prefix.map(|path| path.as_ref().to_owned()).unwrap_or_default();
-        let listing = async move { faults.run(Operation::List, &key, async { Ok(listing) }).await };
+        let listing = async move { faults.run(StorageOperation::List, &key, async { Ok(listing) }).await };
         stream::once(listing).try_flatten().boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         let key = prefix.map(|path| path.as_ref().to_owned()).unwrap_or_default();
-        self.faults.run(Operation::List, &key, self.inner.list_with_delimiter(prefix)).await
+        self.faults.run(StorageOperation::List, &key, self.inner.list_with_delimiter(prefix)).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.faults.run(Operation::Put, to.as_ref(), self.inner.copy_opts(from, to, options)).await
+        self.faults.run(StorageOperation::Put, to.as_ref(), self.inner.copy_opts(from, to, options)).await
     }
 }

@@ -17,7 +17,7 @@ const DEPTH_MAX: usize = 32;
 /// Returns the number of deleted files.
 ///
 /// Call it before this process writes. `cutoff` must be earlier than the start of any other process that may be writing there.
-pub fn remove_leftovers(folder: &Path, cutoff: SystemTime) -> io::Result<u64> {
+pub fn remove_unfinished_files(folder: &Path, cutoff: SystemTime) -> io::Result<u64> {
     Ok(clean(folder, cutoff, 0)?.removed)
 }
 
@@ -93,15 +93,15 @@ mod tests {
         create_dir_all(dir.path().join("t/fresh")).unwrap();
         let written = dir.path().join("t/c#x").metadata().unwrap().modified().unwrap();
         assert_eq!(
-            remove_leftovers(dir.path(), written - Duration::from_secs(60)).unwrap(),
+            remove_unfinished_files(dir.path(), written - Duration::from_secs(60)).unwrap(),
             0,
             "somebody may be writing"
         );
         assert!(dir.path().join("t/fresh").exists());
-        assert_eq!(remove_leftovers(dir.path(), written + Duration::from_secs(60)).unwrap(), 3);
+        assert_eq!(remove_unfinished_files(dir.path(), written + Duration::from_secs(60)).unwrap(), 3);
         let is_there = |path: &str| dir.path().join(path).exists();
         assert!(!is_there("t/blocks/1") && !is_there("t/blocks/2/b#1") && !is_there("t/fresh"));
         assert!(["t/blocks/2/a", "t/c#x", "log/x#1"].into_iter().all(is_there));
-        assert_eq!(remove_leftovers(&dir.path().join("none"), written).unwrap(), 0);
+        assert_eq!(remove_unfinished_files(&dir.path().join("none"), written).unwrap(), 0);
     }
 }

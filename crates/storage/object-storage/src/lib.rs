@@ -28,15 +28,15 @@ pub mod faulty;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
-pub use bucket::arbiter::{Arbiter, ArbiterError};
+pub use bucket::arbiter::{ArbiterError, CreateArbiter};
 pub use bucket::local_cache::{LocalCache, LocalCacheConfig};
-pub use bucket::upload::Upload;
+pub use bucket::upload::ObjectUpload;
 pub use bucket::{Bucket, BucketDeps, ObjectEntry, PutOutcome};
 pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, TestingConfig};
-pub use disk::FreeSpace;
+pub use disk::FreeSpaceLevel;
 pub use error::StorageError;
-pub use leftovers::remove_leftovers;
-pub use numbered::{NumberedDocument, StateId};
-pub use probe::{FeatureCheck, VERSIONING_WARNING};
+pub use leftovers::remove_unfinished_files;
+pub use numbered::{DocumentStateId, NumberedDocument};
+pub use probe::{StoreFeatureCheck, VERSIONING_WARNING};
 pub use retry::RetryPolicy;
-pub use store_time::StoreTime;
+pub use store_time::StoreClockEstimate;

@@ -44,7 +44,7 @@ struct StoredState<T> {
 
 /// Identifies one version of a document. The default value means that no version exists yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StateId {
+pub struct DocumentStateId {
     /// The version's sequence number, starting at 1. The number 0 means that no version exists yet.
     pub number: u64,
     writer: String,
@@ -74,9 +74,9 @@ impl<T> Clone for NumberedDocument<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
-    /// How long after a read [`has_successor`](Self::has_successor) reliably detects changes. After that time, read the
+    /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes. After that time, read the
     /// newest state again.
-    pub const RELIABLE_FOR: Duration = Duration::from_secs(KEEP.as_secs() / 2);
+    pub const CHANGE_DETECTION_WINDOW: Duration = Duration::from_secs(KEEP.as_secs() / 2);
 
     /// Creates a handle to a document whose versions are stored in `tenants/<tenant>/<folder>/`. Error messages call the document
     /// `display_name`.
@@ -97,12 +97,12 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     /// Returns the id and the content of the document's newest version, or `None` if it has never been written.
-    pub async fn newest(&self, tenant: &TenantId) -> Result<Option<(StateId, T)>, StatusError> {
+    pub async fn read_newest(&self, tenant: &TenantId) -> Result<Option<(DocumentStateId, T)>, StatusError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some((number, _)) = self.list(tenant).await?.pop() else { return Ok(None) };
             // If the listed version was deleted before it could be read, a newer one exists, so list again.
             if let Some(state) = self.read(&self.key(tenant, number)).await? {
-                return Ok(Some((StateId { number, writer: state.writer }, state.content)));
+                return Ok(Some((DocumentStateId { number, writer: state.writer }, state.content)));
             }
         }
         Err(StatusError::unavailable(format!(
@@ -113,14 +113,14 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
 
     /// Whether the document has a newer version than `version`. This is one small request.
     ///
-    /// Old versions are deleted, so the answer is reliable only within [`Self::RELIABLE_FOR`] after `version` was known to be the newest.
-    pub async fn has_successor(&self, tenant: &TenantId, version: &StateId) -> Result<bool, StatusError> {
+    /// Old versions are deleted, so the answer is reliable only within [`Self::CHANGE_DETECTION_WINDOW`] after `version` was known to be the newest.
+    pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentStateId) -> Result<bool, StatusError> {
         let next = self.bucket.head(&self.key(tenant, version.number.saturating_add(1))).await;
         Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
     }
 
     /// Like [`Self::update`], but `change` edits the content in place, and the result is always written.
-    pub async fn change(
+    pub async fn edit_in_place(
         &self,
         tenant: &TenantId,
         change: impl Fn(&mut T) -> Result<(), StatusError>,
@@ -141,10 +141,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         F: Future<Output = Result<(Option<T>, R), StatusError>>,
     {
         for _ in 0..ATTEMPTS_MAX {
-            let (place, content) = self.newest(tenant).await?.unwrap_or_default();
+            let (place, content) = self.read_newest(tenant).await?.unwrap_or_default();
             let (content, result) = next(content).await?;
             let Some(content) = content else { return Ok(result) };
-            if self.put_after(&place, tenant, &content).await?.is_some() {
+            if self.write_next_version(&place, tenant, &content).await?.is_some() {
                 return Ok(result);
             }
         }
@@ -156,13 +156,16 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
 
     /// Writes `content` as the version that follows `before`. Returns `None` if another writer was faster. After an error, the version may
     /// or may not have been written.
-    pub async fn put_after(
+    pub async fn write_next_version(
         &self,
-        before: &StateId,
+        before: &DocumentStateId,
         tenant: &TenantId,
         content: &T,
-    ) -> Result<Option<StateId>, StatusError> {
-        let own = StateId { number: before.number.saturating_add(1), writer: format!("{:032x}", self.clock.random()) };
+    ) -> Result<Option<DocumentStateId>, StatusError> {
+        let own = DocumentStateId {
+            number: before.number.saturating_add(1),
+            writer: format!("{:032x}", self.clock.random()),
+        };
         let state = NewState { format: FORMAT, writer: &own.writer, previous: &before.writer, content };
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
@@ -177,7 +180,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     /// Checks that readers will see the version `own` that was just written, and deletes old versions of the document.
-    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &StateId) -> Result<(), StatusError> {
+    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &DocumentStateId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
         // If later versions exist, this write may have been so slow that it reused the number of an old, deleted version. It counts only if
         // the next version names it as its predecessor.

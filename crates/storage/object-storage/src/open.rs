@@ -19,7 +19,7 @@ use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
 use crate::address_style::DetectedStyle;
 use crate::config::FilesystemConfig;
 use crate::disk::Disk;
-use crate::faulty::{Faults, FaultyStore};
+use crate::faulty::{FaultyStore, StorageFaults};
 use crate::{Bucket, BucketDeps, RetryPolicy, StorageConfig, StorageError, TestingConfig};
 
 /// A remote object store.
@@ -76,7 +76,7 @@ impl Bucket {
     }
 
     /// Validates the configuration as [`open`](Self::open) does, without sending a request or creating a folder.
-    pub fn check(config: &StorageConfig) -> Result<(), StorageError> {
+    pub fn validate_config(config: &StorageConfig) -> Result<(), StorageError> {
         let prefix = config.prefix.trim_matches('/');
         object_store::path::Path::parse(prefix).map_err(|error| unusable(format!("storage.prefix: {error}")))?;
         if config.backend != "filesystem" {
@@ -96,7 +96,7 @@ impl Bucket {
 
     /// Opens a local folder as a bucket, and creates it if necessary. Objects are written under a temporary name, synced, and linked to the
     /// final name.
-    pub fn filesystem(dir: &Path, prefix: &str, deps: BucketDeps) -> Result<Self, StorageError> {
+    pub fn open_filesystem(dir: &Path, prefix: &str, deps: BucketDeps) -> Result<Self, StorageError> {
         Ok(Self::from_store(folder(dir)?, local_retry(), deps).with_layout(prefix, true))
     }
 }
@@ -112,7 +112,7 @@ fn folder(dir: &Path) -> Result<Arc<dyn ObjectStore>, StorageError> {
 /// Returns the retry policy for a local folder. Operations are never retried, because a retry could make a failed sync
 /// look successful.
 fn local_retry() -> RetryPolicy {
-    RetryPolicy { attempt_timeout: Duration::from_secs(300), ..RetryPolicy::once() }
+    RetryPolicy { attempt_timeout: Duration::from_secs(300), ..RetryPolicy::single_attempt() }
 }
 
 /// Wraps the store with the faults of `testing.storage-faults`. Returns `None` if that key is empty.
@@ -120,7 +120,7 @@ fn faulty(store: &Arc<dyn ObjectStore>, config: &TestingConfig) -> Result<Option
     if config.storage_faults.is_empty() {
         return Ok(None);
     }
-    let faults = Faults::parse(&config.storage_faults, config.storage_faults_seed)
+    let faults = StorageFaults::parse(&config.storage_faults, config.storage_faults_seed)
         .map_err(|reason| unusable(format!("testing.storage-faults: {reason}")))?;
     tracing::warn!(faults = config.storage_faults, "testing.storage-faults is set: this store fails on purpose");
     Ok(Some(Arc::new(FaultyStore::new(Arc::clone(store), faults))))
@@ -198,7 +198,7 @@ mod tests {
             config.gcs.bucket_name = "b".to_owned();
             config.azure.container_name = "b".to_owned();
             change(&mut config);
-            let error = Bucket::check(&config).unwrap_err().to_string();
+            let error = Bucket::validate_config(&config).unwrap_err().to_string();
             assert!(error.contains(key), "{key}: {error}");
         }
     }
@@ -276,7 +276,7 @@ mod tests {
         let (address, seen) = busy_s3(5);
         let config = StorageConfig { backend: "s3".into(), s3: s3_config(&address), ..StorageConfig::default() };
         let bucket = Bucket::open(&config, BucketDeps::default()).unwrap();
-        let mut upload = bucket.upload("merged").await.unwrap();
+        let mut upload = bucket.start_upload("merged").await.unwrap();
         upload.write("a part".into()).await.unwrap();
         upload.finish().await.unwrap();
         let asked: Vec<String> = seen.try_iter().collect();

@@ -22,7 +22,7 @@ const NO_VERSION: &str = "null";
 
 /// The result of checking one feature of an object store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FeatureCheck {
+pub struct StoreFeatureCheck {
     /// The feature that was checked.
     pub what: &'static str,
     /// A description of the result. An error says what to do.
@@ -63,10 +63,10 @@ impl Bucket {
     ///
     /// Set `checks_versioning` if a version id implies that old versions are kept, as on S3 and Azure.
     #[boxed]
-    pub async fn check_features(&self, checks_versioning: bool) -> Vec<FeatureCheck> {
+    pub async fn check_features(&self, checks_versioning: bool) -> Vec<StoreFeatureCheck> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
-        let finding = |what, outcome: Result<String, StorageError>| FeatureCheck {
+        let finding = |what, outcome: Result<String, StorageError>| StoreFeatureCheck {
             what,
             outcome: outcome.map_err(|error| format_error_chain(&error)),
         };
@@ -92,7 +92,7 @@ impl Bucket {
 
     async fn probe_parts(&self, key: &str) -> Result<String, StorageError> {
         let parts = PARTS_BYTES.map(|bytes| Bytes::from(vec![u8::from(bytes == PARTS_BYTES[0]); bytes]));
-        let mut upload = self.upload(key).await?;
+        let mut upload = self.start_upload(key).await?;
         for part in &parts {
             upload.write(part.clone()).await?;
         }

@@ -40,7 +40,7 @@ impl Default for RetryPolicy {
 
 impl RetryPolicy {
     /// Makes a single attempt. This suits a local disk, where a retry would get the same error.
-    pub fn once() -> Self {
+    pub fn single_attempt() -> Self {
         Self { attempts_max: 1, ..Self::default() }
     }
 

@@ -13,27 +13,27 @@ use crate::ObjectEntry;
 /// Estimates the current time of the object store's clock, without ever overestimating it. The estimate is the timestamp of a listed
 /// object, plus the monotonic time that has passed after the listing.
 #[derive(Debug)]
-pub struct StoreTime {
+pub struct StoreClockEstimate {
     clock: SharedClock,
     /// The earliest time that the object store's clock can have shown when this process's monotonic clock was 0. In Unix milliseconds.
     origin_ms: AtomicI64,
 }
 
-impl StoreTime {
+impl StoreClockEstimate {
     /// Creates an estimate without any information. Until the first listing is observed, no object counts as old.
     pub fn new(clock: SharedClock) -> Self {
         Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
     }
 
     /// Improves the estimate of the store's clock from the timestamps in a listing that has just returned.
-    pub fn observe(&self, entries: &[ObjectEntry]) {
+    pub fn observe_listing(&self, entries: &[ObjectEntry]) {
         if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
     }
 
     /// Whether the object was last modified at least `min_age` ago, according to both the store's clock and the local wall clock.
-    pub fn is_older(&self, entry: &ObjectEntry, min_age: Duration) -> bool {
+    pub fn is_object_older_than(&self, entry: &ObjectEntry, min_age: Duration) -> bool {
         let store_ms = self.origin_ms.load(Ordering::Relaxed).saturating_add(millis(self.clock.monotonic()));
         let now_ms = store_ms.min(self.clock.unix_nanos() / 1_000_000);
         now_ms.saturating_sub(entry.last_modified_ms) >= millis(min_age)
@@ -59,14 +59,16 @@ mod tests {
     #[test]
     fn only_a_newer_object_or_waiting_makes_an_object_old() {
         let clock = FakeClock::at_unix_nanos(millis(9000 * HOUR) * 1_000_000);
-        let time = StoreTime::new(clock.shared());
-        time.observe(&[written_at(1)]);
-        assert!(!time.is_older(&written_at(1), 2 * HOUR), "the wall clock alone proves nothing");
+        let time = StoreClockEstimate::new(clock.to_shared_clock());
+        time.observe_listing(&[written_at(1)]);
+        assert!(!time.is_object_older_than(&written_at(1), 2 * HOUR), "the wall clock alone proves nothing");
         clock.advance(2 * HOUR);
-        assert!(time.is_older(&written_at(1), 2 * HOUR));
-        time.observe(&[written_at(5), written_at(7)]);
-        assert!(time.is_older(&written_at(5), 2 * HOUR) && !time.is_older(&written_at(6), 2 * HOUR));
-        time.observe(&[written_at(99_000)]);
-        assert!(!time.is_older(&written_at(9001), 2 * HOUR), "nor does an object from the future");
+        assert!(time.is_object_older_than(&written_at(1), 2 * HOUR));
+        time.observe_listing(&[written_at(5), written_at(7)]);
+        assert!(
+            time.is_object_older_than(&written_at(5), 2 * HOUR) && !time.is_object_older_than(&written_at(6), 2 * HOUR)
+        );
+        time.observe_listing(&[written_at(99_000)]);
+        assert!(!time.is_object_older_than(&written_at(9001), 2 * HOUR), "nor does an object from the future");
     }
 }

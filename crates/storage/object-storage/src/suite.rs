@@ -10,7 +10,7 @@ pub use overwriting::OverwritingStore;
 use crate::{Bucket, PutOutcome, StorageError};
 
 /// Runs the whole suite on an empty bucket. Panics at the first failure.
-pub async fn run(bucket: &Bucket) {
+pub async fn run_conformance_suite(bucket: &Bucket) {
     reads_what_was_written(bucket).await;
     creates_once(bucket).await;
     lists_in_order(bucket).await;
@@ -90,7 +90,7 @@ async fn takes_large_objects(bucket: &Bucket) {
 async fn takes_parts(bucket: &Bucket) {
     let part = |byte: u8, bytes: usize| Bytes::from(vec![byte; bytes]);
     bucket.put("parts/1", part(0, 3)).await.unwrap();
-    let mut upload = bucket.upload("parts/1").await.unwrap();
+    let mut upload = bucket.start_upload("parts/1").await.unwrap();
     let parts = [part(1, 5 << 20), part(2, 5 << 20), part(3, 10)];
     for part in &parts {
         upload.write(part.clone()).await.unwrap();
@@ -98,7 +98,7 @@ async fn takes_parts(bucket: &Bucket) {
     assert_eq!(bucket.get("parts/1").await.unwrap(), part(0, 3), "nothing is seen before the end");
     upload.finish().await.unwrap();
     assert_eq!(bucket.get("parts/1").await.unwrap(), parts.concat());
-    let mut upload = bucket.upload("parts/2").await.unwrap();
+    let mut upload = bucket.start_upload("parts/2").await.unwrap();
     upload.write(part(4, 5 << 20)).await.unwrap();
     upload.abort().await.unwrap();
     assert_eq!(bucket.head("parts/2").await.unwrap(), None);

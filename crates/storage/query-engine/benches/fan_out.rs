@@ -19,7 +19,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::{Merger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::FrameBuilder;
 use rand::rngs::StdRng;
@@ -46,7 +46,7 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame.build(), &mut stacks);
+    table.intern_frame(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
@@ -122,7 +122,7 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[B
     let read = Instant::now();
     let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
-    let mut merger = Merger::new(query, u64::MAX);
+    let mut merger = PartialAnswerMerger::new(query, u64::MAX);
     travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
     merger.finish().expect("an answer");
     [read - started, arrived - read, arrived.elapsed()]

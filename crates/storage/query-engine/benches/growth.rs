@@ -11,13 +11,13 @@ use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_model::query::{
-    ExemplarKind, FunctionMatch, FunctionSeriesQuery, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::{Merger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::FrameBuilder;
 use rand::rngs::StdRng;
@@ -40,7 +40,7 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame.build(), &mut stacks);
+    table.intern_frame(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, PROFILES * factor, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
@@ -103,7 +103,7 @@ fn function_series() -> PartialQuery {
     PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),
         filter: SampleFilter::default(),
-        functions: FunctionMatch::All,
+        functions: FunctionSelector::All,
         group_by: Vec::new(),
         step_ms: 15_000 * 2 * PROFILES as i64 / 60,
     })
@@ -143,7 +143,7 @@ fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &
         group.throughput(Throughput::Elements(parts));
         group.bench_function(size, |bencher| {
             bencher.iter(|| {
-                let mut merger = Merger::new(&query, u64::MAX);
+                let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
                 (0..parts).for_each(|_| merger.add(answer.clone()).expect("within bounds"));
                 merger.finish().expect("an answer")
             });

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_block::reader::{
-    BlockReader, READ_AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds, SamplePlan,
+    BlockReader, READ_AHEAD_BYTES_MAX, ReadAheadGuard, ReadRequirements, SampleFetchPlan, SampleReadMode,
 };
-use flamelake_block::sums::UsableSums;
+use flamelake_block::sums::UsablePrecomputedSums;
 use flamelake_model::TimestampNs;
-use flamelake_model::heatmap::DotKind;
+use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
@@ -30,16 +30,16 @@ const ROW_WORK: u64 = 16;
 
 /// The partitions (per-service parts) and tables of a block that one query reads.
 #[derive(Debug)]
-pub struct BlockPlan {
+pub struct BlockReadPlan {
     /// The numbers of the partitions that may contain matching rows, in ascending order.
     parts: Vec<u16>,
     needs: ReadRequirements,
     /// The prefetched tables of series, profiles and rollups (precomputed sums). They are present if the series' labels had to be read to
     /// find the matching partitions.
-    index: Option<ReadAhead>,
+    index: Option<ReadAheadGuard>,
 }
 
-impl BlockPlan {
+impl BlockReadPlan {
     /// Plans which parts of the block the query reads. `source` is the block or a view of it, and only its partitions are considered.
     /// Returns `None` if the query can be answered from `block.json` alone.
     ///
@@ -72,7 +72,7 @@ impl BlockPlan {
     }
 
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
-    pub fn estimate_work(&self, reader: &BlockReader, part: u16) -> u64 {
+    pub fn estimate_partition_cost(&self, reader: &BlockReader, part: u16) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
         // If the query reads samples, estimate its cost by their number alone. The estimate decides how many parallel tasks are used, and
         // each task fetches its samples with a separate request. That pays off only if there are many samples.
@@ -91,7 +91,7 @@ impl BlockPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub fn prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
+    pub fn split_into_prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
         Ok(reader.split_for_read_ahead(&self.parts, self.needs)?)
     }
 
@@ -106,17 +106,17 @@ impl BlockPlan {
         reader: &BlockReader,
         query: &PartialQuery,
         parts: &[u16],
-    ) -> Result<([ReadAhead; 2], SamplePlan), SourceError> {
+    ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), SourceError> {
         let tables = async { Ok::<_, SourceError>(reader.read_ahead(parts, self.needs).boxed().await?) };
-        if self.index.is_none() && !reader.has_index(parts) {
-            return Ok(([tables.await?, ReadAhead::default()], SamplePlan::default()));
+        if self.index.is_none() && !reader.is_index_cached(parts) {
+            return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
         }
         // The profile rows are available, so the byte ranges of the samples can be computed now. If the samples are too large to prefetch,
         // the caller fetches them in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, parts).await?;
-            let fits = plan.prefix_that_fits(reader, parts, READ_AHEAD_BYTES_MAX).boxed().await? == parts;
-            let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAhead::default() };
+            let fits = plan.leading_partitions_that_fit(reader, parts, READ_AHEAD_BYTES_MAX).boxed().await? == parts;
+            let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAheadGuard::default() };
             Ok((ahead, plan))
         };
         let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;
@@ -133,22 +133,22 @@ impl BlockPlan {
         reader: &BlockReader,
         query: &PartialQuery,
         parts: &[u16],
-    ) -> Result<SamplePlan, SourceError> {
+    ) -> Result<SampleFetchPlan, SourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
-            return Ok(SamplePlan::default());
+            return Ok(SampleFetchPlan::default());
         };
         let has_sums = |part: &u16| reader.meta().partitions[usize::from(*part)].tables.service_step_s > 0;
         let sums = filter.sums.filter(|_| parts.iter().any(has_sums));
-        if sums.is_none() && !reader.lacks_samples(parts, samples)? {
-            return Ok(SamplePlan::default());
+        if sums.is_none() && !reader.needs_uncached_samples(parts, samples)? {
+            return Ok(SampleFetchPlan::default());
         }
         let selected = select_series(&PartitionSubset::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
-        if let Some(UsableSums::Stacks(cells)) = sums {
-            return Ok(reader.plan_services(&wanted, cells).await?);
+        if let Some(UsablePrecomputedSums::Stacks(cells)) = sums {
+            return Ok(reader.plan_service_rollup_fetch(&wanted, cells).await?);
         }
-        Ok(reader.plan_samples(&wanted, filter.from, filter.to, samples).boxed().await?)
+        Ok(reader.plan_sample_fetch(&wanted, filter.from, filter.to, samples).boxed().await?)
     }
 }
 
@@ -174,7 +174,8 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
 fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
     // A stack filter can match on source files and binaries too. The function tree has only names, so such a query also needs the table of
     // locations.
-    let functions = Some(if query.stacks().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
+    let functions =
+        Some(if query.stack_filter().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
         PartialQuery::TimeSpan(_) => return None,
         PartialQuery::LabelNames(selection)
@@ -204,12 +205,12 @@ fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
             ReadRequirements { profiles: true, ..ReadRequirements::default() }
         }
         PartialQuery::TimeSeries(_) => {
-            let samples = Some(SampleNeeds::Each(SampleColumns::default()));
+            let samples = Some(SampleReadMode::Each(SampleColumns::default()));
             ReadRequirements { profiles: true, symbols: functions, samples, ..ReadRequirements::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
-            let samples = if reads_rollups(series) { SampleNeeds::Summed } else { SampleNeeds::Each(columns) };
+            let samples = if reads_rollups(series) { SampleReadMode::Summed } else { SampleReadMode::Each(columns) };
             ReadRequirements {
                 profiles: true,
                 symbols: functions,
@@ -218,23 +219,23 @@ fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
             }
         }
         PartialQuery::Heatmap(heatmap) => {
-            let ids = SampleNeeds::Each(SampleColumns { spans: true, traces: true });
+            let ids = SampleReadMode::Each(SampleColumns { spans: true, traces: true });
             ReadRequirements {
                 profiles: true,
-                samples: (heatmap.kind == DotKind::Span).then_some(ids),
+                samples: (heatmap.kind == HeatmapDotKind::Span).then_some(ids),
                 ..ReadRequirements::default()
             }
         }
     };
-    let selects_ids = !IdMatcher::from_selector(&query.selection().selector).is_empty();
-    let samples = if selects_ids { Some(SampleNeeds::Each(ID_COLUMNS)) } else { needs.samples };
+    let selects_ids = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
+    let samples = if selects_ids { Some(SampleReadMode::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
     Some((ReadRequirements { samples, sums: filter.sums, ..needs }, filter))
 }
 
-fn samples(filter: &SampleFilter) -> SampleNeeds {
+fn samples(filter: &SampleFilter) -> SampleReadMode {
     let rows = RowFilter::new(filter);
-    if rows.accepts_all() { SampleNeeds::Summed } else { SampleNeeds::Each(rows.columns()) }
+    if rows.accepts_all() { SampleReadMode::Summed } else { SampleReadMode::Each(rows.columns()) }
 }
 
 /// A view of a block that exposes only a subset of the block's partitions.

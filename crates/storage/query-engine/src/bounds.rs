@@ -1,41 +1,41 @@
 //! Checks the size limits of a query result while a block or an ingester's memory is being read, so that an oversized query fails early.
 
-use flamelake_model::merge::Bounds;
+use flamelake_model::merge::ResultSizeLimits;
 
 use crate::SourceError;
 
 /// Returns the size limits for query results, scaled to the memory limit of this process.
-pub(crate) fn process_bounds() -> Bounds {
-    Bounds::for_memory_limit(flamelake_runtime::memory::limit())
+pub(crate) fn process_bounds() -> ResultSizeLimits {
+    ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
 }
 
-/// Fails if a result has more label names or values than [`Bounds::labels`] allows.
+/// Fails if a result has more label names or values than [`ResultSizeLimits::labels`] allows.
 pub(crate) fn check_label_strings(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_labels(count)?)
 }
 
-/// Fails if a result has more label sets than [`Bounds::labels`] allows. Sets and values share one limit, because label values are
+/// Fails if a result has more label sets than [`ResultSizeLimits::labels`] allows. Sets and values share one limit, because label values are
 /// sometimes read as sets with one label.
 pub(crate) fn check_label_sets(count: usize) -> Result<(), SourceError> {
     check_label_strings(count)
 }
 
-/// Fails if a result has more time series points than [`Bounds::points`] allows.
+/// Fails if a result has more time series points than [`ResultSizeLimits::points`] allows.
 pub(crate) fn check_points(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_points(count)?)
 }
 
-/// Fails if a result tracks more profiles as possible exemplars (example profiles for a point) than [`Bounds::exemplars`] allows.
+/// Fails if a result tracks more profiles as possible exemplars (example profiles for a point) than [`ResultSizeLimits::exemplars`] allows.
 pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_exemplars(count)?)
 }
 
-/// Fails if a result has more per-function points than [`Bounds::function_points`] allows.
+/// Fails if a result has more per-function points than [`ResultSizeLimits::function_points`] allows.
 pub(crate) fn check_function_points(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_function_points(count)?)
 }
 
-/// Fails if a heatmap has more dots (one per profile or span) than [`Bounds::dots`] allows.
+/// Fails if a heatmap has more dots (one per profile or span) than [`ResultSizeLimits::dots`] allows.
 pub(crate) fn check_dots(count: usize) -> Result<(), SourceError> {
     Ok(process_bounds().check_dots(count)?)
 }

@@ -10,16 +10,17 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{PushPlan, PushRow, PushSectionKind, TimeCells, UsableSums};
+use flamelake_block::sums::{PushReadPlan, PushSectionKind, PushSummaryRow, QueryTimeCells, UsablePrecomputedSums};
 use flamelake_model::coverage::{
-    Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, add_push, find_summary, join_summaries,
+    GroupByValues, GroupSumsByPushSummary, PROCESS_POOL_LABEL, ProcessPushCoverage, PushCoverage, PushCoverageQuery,
+    add_push, find_summary_index, merge_adjacent_summaries,
 };
-use flamelake_model::process::SampleLabels;
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_state_series, label_name};
-use flamelake_runtime::pause;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_snapshot_series, label_name};
+use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
 
 use crate::bounds::check_points;
@@ -37,16 +38,16 @@ const PUSH_BYTES: usize = 24;
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    coverage_query: &CoverageQuery,
+    coverage_query: &PushCoverageQuery,
     stats: &mut QueryStats,
-) -> Result<Coverage, SourceError> {
+) -> Result<PushCoverage, SourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = Coverage::new(coverage_query.cell_ms);
+    let mut found = PushCoverage::new(coverage_query.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
-    let mut charge = Charge::empty();
+    let mut charge = MemoryReservation::empty();
     for partition in select_series(source, &filter).await? {
         let mut scans =
             Scan::plan(source, &partition, coverage_query, &filter, &rows, &mut found.new_sample_labels).await?;
@@ -59,7 +60,7 @@ pub(crate) async fn query_coverage(
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
-            charge.set(points * Coverage::POINT_BYTES).await;
+            charge.set(points * PushCoverage::POINT_BYTES).await;
             parts.push(part);
         }
     }
@@ -76,7 +77,7 @@ pub(crate) async fn query_coverage(
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    query: &'a CoverageQuery,
+    query: &'a PushCoverageQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     /// The series that the query selects, in ascending order.
@@ -86,10 +87,10 @@ struct Scan<'a> {
     others: Vec<u32>,
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
-    processes: Vec<ProcessCoverage>,
+    processes: Vec<ProcessPushCoverage>,
     /// The block's precomputed summaries of pushes that the query uses. The rows within one inner slice all have the same series and the
     /// same *owner*. One push can be split into several series, and the owner is the series under which the push is counted.
-    stored: Vec<&'a [PushRow]>,
+    stored: Vec<&'a [PushSummaryRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
@@ -100,10 +101,10 @@ impl<'a> Scan<'a> {
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
-        query: &'a CoverageQuery,
+        query: &'a PushCoverageQuery,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
-        new_labels: &mut SampleLabels,
+        new_labels: &mut SampleLabelNames,
     ) -> Result<[Self; 2], SourceError> {
         let mut single = Self {
             source,
@@ -119,13 +120,17 @@ impl<'a> Scan<'a> {
             gaps: Vec::new(),
         };
         let mut pools = single.clone();
-        let mut plan = PushPlan::without_sums();
+        let mut plan = PushReadPlan::without_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
-            let may_pool = matches!(filter.sums, Some(UsableSums::Pools(_)));
-            (of_pools, plan) = single.cells().plan_pushes(&block.meta().partitions[partition.part as usize], may_pool);
+            let may_pool = matches!(filter.sums, Some(UsablePrecomputedSums::Pools(_)));
+            (of_pools, plan) =
+                single.cells().plan_push_reads(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
-                pools.add_pools(block.pushes(partition.part as u16, (PushSectionKind::Members, 0)).await?, new_labels);
+                pools.add_pools(
+                    block.read_push_summaries(partition.part as u16, (PushSectionKind::Members, 0)).await?,
+                    new_labels,
+                );
                 pools.load_summaries(of_pools).await?;
             }
         }
@@ -134,16 +139,16 @@ impl<'a> Scan<'a> {
         Ok([pools, single])
     }
 
-    fn cells(&self) -> TimeCells {
-        TimeCells::new(self.filter.from, self.filter.to, self.query.cell_ms)
+    fn cells(&self) -> QueryTimeCells {
+        QueryTimeCells::new(self.filter.from, self.filter.to, self.query.cell_ms)
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {
-        self.query.sample_labels.process_of(&self.partition.entries[series as usize].labels)
+        self.query.sample_labels.process_labels_of(&self.partition.entries[series as usize].labels)
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(ProcessCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.push(ProcessPushCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
     }
 
@@ -165,13 +170,13 @@ impl<'a> Scan<'a> {
     /// labels of the pool's first process.
     ///
     /// Labels that differ within one push of a pool are added to `new_labels`, because they also apply to processes outside the pool.
-    fn add_pools(&mut self, members: &[PushRow], new_labels: &mut SampleLabels) {
+    fn add_pools(&mut self, members: &[PushSummaryRow], new_labels: &mut SampleLabelNames) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
             let first = member.total as u32;
             if !self.process_of.contains_key(&first) {
                 let mut labels = LabelsBuilder::from_labels(&self.labels_of_process(first));
-                labels.set(POOL_LABEL, &member.summary.duration_ns.to_string());
+                labels.set(PROCESS_POOL_LABEL, &member.summary.duration_ns.to_string());
                 let pool = self.add_process(labels.build());
                 self.process_of.insert(first, pool);
             }
@@ -189,12 +194,12 @@ impl<'a> Scan<'a> {
     }
 
     /// Loads the precomputed push summaries that `plan` names, and records the time ranges that they leave uncovered.
-    async fn load_summaries(&mut self, plan: PushPlan) -> Result<(), SourceError> {
-        let PushPlan { sections, gaps } = plan;
+    async fn load_summaries(&mut self, plan: PushReadPlan) -> Result<(), SourceError> {
+        let PushReadPlan { sections, gaps } = plan;
         let cells = self.cells();
         let source = self.source;
         let part = self.partition.part;
-        self.gaps = gaps.iter().map(|gap| cells.clip(*gap)).collect();
+        self.gaps = gaps.iter().map(|gap| cells.clip_to_query_range(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
             // The profile table was prefetched. Decode it even if no series needs it. Otherwise every query would fetch it again.
@@ -202,7 +207,7 @@ impl<'a> Scan<'a> {
         }
         for section in sections {
             let runs = block
-                .pushes(part as u16, section)
+                .read_push_summaries(part as u16, section)
                 .await?
                 .chunk_by(|one, next| (one.series, one.owner) == (next.series, next.owner));
             for run in
@@ -224,16 +229,20 @@ impl<'a> Scan<'a> {
 
     /// Finds when each selected process pushed profiles. One push can contain series that seem to belong to two processes. The labels in
     /// which those series differ are then really sample labels, and are added to `new_labels`.
-    async fn find_pushes(&mut self, new_labels: &mut SampleLabels, stats: &mut QueryStats) -> Result<(), SourceError> {
+    async fn find_pushes(
+        &mut self,
+        new_labels: &mut SampleLabelNames,
+        stats: &mut QueryStats,
+    ) -> Result<(), SourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
         let mut shared_pushes = BTreeSet::new();
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for run in self
             .stored
             .iter()
             .filter(|run| [run[0].series, run[0].owner].iter().any(|it| self.selected.binary_search(it).is_ok()))
         {
-            let PushRow { series, owner, .. } = run[0];
+            let PushSummaryRow { series, owner, .. } = run[0];
             stats.profiles += run.len() as u64;
             if series == owner {
                 let summaries = &mut self.processes[process_of[&series]].summaries;
@@ -252,7 +261,7 @@ impl<'a> Scan<'a> {
                     let Some(&process) = process_of.get(&series) else { return };
                     stats.profiles += profiles.len() as u64;
                     let mut last_partner = series;
-                    let is_hourly = hourly::is_hourly(&self.processes[process].labels);
+                    let is_hourly = hourly::is_hourly_sum(&self.processes[process].labels);
                     for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
@@ -261,7 +270,7 @@ impl<'a> Scan<'a> {
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {
-                            let push = hourly::to_summary(profile, is_hourly);
+                            let push = hourly::row_to_push_summary(profile, is_hourly);
                             add_push(&mut self.processes[process].summaries, push, query.cell_ms);
                         } else if first != last_partner {
                             last_partner = first;
@@ -273,19 +282,19 @@ impl<'a> Scan<'a> {
                     source.profiles(partition.part, some, *from, *to, &mut sink).await?;
                 }
                 charge.set(first_series.len() * PUSH_BYTES).await;
-                pause().await;
+                yield_to_other_tasks().await;
             }
         }
         for (left, right) in shared_pushes {
             add_differences(new_labels, &self.processes[left].labels, &self.processes[right].labels);
         }
-        self.processes.iter_mut().for_each(|process| join_summaries(&mut process.summaries, query.cell_ms));
+        self.processes.iter_mut().for_each(|process| merge_adjacent_summaries(&mut process.summaries, query.cell_ms));
         Ok(())
     }
 
     /// Adds the total of each selected series to the pushes of its process, which an earlier pass has found. Unlike that pass, it applies
     /// the whole selector, including matchers on labels that differ within one push.
-    async fn sum(mut self) -> Result<Coverage, SourceError> {
+    async fn sum(mut self) -> Result<PushCoverage, SourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
@@ -297,7 +306,7 @@ impl<'a> Scan<'a> {
         };
         for run in self.stored.iter().filter(|run| self.selected.binary_search(&run[0].series).is_ok()) {
             totals.add(&self.processes, key(run[0].series), run.iter().map(|row| (row.summary.first_ms, row.total)));
-            has_states |= is_state_series(labels(run[0].series));
+            has_states |= is_snapshot_series(labels(run[0].series));
             check_points(totals.points)?;
         }
         for some in self.selected.chunks(SERIES_PER_CALL) {
@@ -308,28 +317,28 @@ impl<'a> Scan<'a> {
                     key(series),
                     accepted().map(|it| (TimestampNs(it.time_ns).to_ms().0, it.total)),
                 );
-                has_states |= accepted().next().is_some() && is_state_series(labels(series));
+                has_states |= accepted().next().is_some() && is_snapshot_series(labels(series));
             };
             for (from, to) in &self.gaps {
                 source.profiles(partition.part, some, *from, *to, &mut sink).await?;
             }
             check_points(totals.points)?;
-            pause().await;
+            yield_to_other_tasks().await;
         }
         for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
-            let group: Group = group.into_iter().map(|value| value.map(str::to_owned)).collect();
-            self.processes[process].groups.push(GroupSums { group, sums });
+            let group: GroupByValues = group.into_iter().map(|value| value.map(str::to_owned)).collect();
+            self.processes[process].groups.push(GroupSumsByPushSummary { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
-        Ok(Coverage { has_states, processes: self.processes, ..Coverage::new(query.cell_ms) })
+        Ok(PushCoverage { has_states, processes: self.processes, ..PushCoverage::new(query.cell_ms) })
     }
 }
 
 /// The index of a process, and the values of the query's `group_by` labels.
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
-/// Adds up the profile totals of each process, per group of the query's `group_by` labels (see [`GroupSums`]).
+/// Adds up the profile totals of each process, per group of the query's `group_by` labels (see [`GroupSumsByPushSummary`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -339,7 +348,7 @@ struct Totals<'a> {
 impl<'a> Totals<'a> {
     /// Adds `(time in milliseconds, total)` pairs to a process. Each pair goes to the summary of pushes whose time span contains it.
     /// Consecutive pairs usually fall into the same summary, so the last lookup is reused.
-    fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+    fn add(&mut self, processes: &[ProcessPushCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();
         let known = sums.len();
@@ -347,7 +356,7 @@ impl<'a> Totals<'a> {
         let mut times = 0..0;
         for (time_ms, total) in totals.filter(|_| !summaries.is_empty()) {
             if !times.contains(&time_ms) {
-                let summary = find_summary(summaries, time_ms);
+                let summary = find_summary_index(summaries, time_ms);
                 times = summaries[summary].first_ms..summaries[summary].last_ms + 1;
                 at = sums[..known].binary_search_by_key(&(summary as u32), |sum| sum.0).unwrap_or_else(|_| {
                     sums.push((summary as u32, 0));
@@ -357,14 +366,14 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            GroupSums::normalise(sums);
+            GroupSumsByPushSummary::sort_and_combine(sums);
         }
         self.points += sums.len() - known;
     }
 }
 
 /// Records the labels in which two series of one push differ.
-fn add_differences(found: &mut SampleLabels, left: &Labels, right: &Labels) {
+fn add_differences(found: &mut SampleLabelNames, left: &Labels, right: &Labels) {
     let names = left.iter().chain(right).map(|label| &*label.name);
     for name in names.filter(|name| left.get(name) != right.get(name)) {
         found.insert(left.value_or_empty(label_name::SERVICE_NAME), name);

@@ -32,7 +32,7 @@ pub async fn execute_cached(
     // each kind of query then need not apply these filters.
     let of_ids = IdFilteredSource::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
-    let subset = query.processes().map(|filter| ProcessFilteredSource { source, filter });
+    let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
     let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let mut stats = QueryStats::default();
     let result = match query {

@@ -13,9 +13,9 @@ use std::collections::HashMap;
 use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::SampleBatch;
-use flamelake_model::top_k::FunctionFold;
-use flamelake_runtime::query_memory::Charge;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_model::top_k::FunctionSumCalculator;
+use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
 
 use self::cells::FunctionSeriesBuilder;
@@ -46,9 +46,9 @@ pub(crate) async fn query_function_series(
     }
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
-    let has_functions = !series_query.functions.is_none();
+    let has_functions = !series_query.functions.selects_nothing();
     let mut cells = FunctionSeriesBuilder::new(grid);
-    let mut charge = Charge::empty();
+    let mut charge = MemoryReservation::empty();
     for partition in select_series(source, &filter).await? {
         let symbols = function_tree(source, &partition, &series_query.filter, has_functions, cache).await?;
         let symbols = if has_functions { with_trie(symbols, cache) } else { symbols };
@@ -71,7 +71,7 @@ pub(crate) async fn query_function_series(
             by_rollups,
         };
         let trie = symbols.trie().filter(|_| has_functions);
-        let mut fold = trie.as_deref().map(FunctionFold::new);
+        let mut fold = trie.as_deref().map(FunctionSumCalculator::new);
         cells.start_partition(&*symbols);
         for slice in slices {
             let sums = reader.sum(&slice, stats).await?;
@@ -83,18 +83,18 @@ pub(crate) async fn query_function_series(
                 since_pause += values.len();
                 if let Some(fold) = &mut fold {
                     values.sort_unstable_by_key(|(node, _)| *node);
-                    fold.run(&values);
+                    fold.compute_sums(&values);
                     cells.add_functions(*cell, fold, &*symbols, &series_query.functions);
-                    since_pause += fold.found_names().len();
+                    since_pause += fold.found_name_ids().len();
                 }
                 cells.check_size()?;
                 charge.set(cells.memory_bytes()).await;
                 if since_pause >= STEPS_BETWEEN_PAUSES {
-                    pause().await;
+                    yield_to_other_tasks().await;
                     since_pause = 0;
                 }
             }
-            pause().await;
+            yield_to_other_tasks().await;
         }
     }
     cells.finish()
@@ -109,7 +109,7 @@ async fn from_partition_sums(
     stats: &mut QueryStats,
 ) -> Result<FunctionSeries, SourceError> {
     let mut cells = FunctionSeriesBuilder::new(grid);
-    let mut charge = Charge::empty();
+    let mut charge = MemoryReservation::empty();
     for partition in sums.select_partitions().await? {
         let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
         let Some(group) = groups.get(partition.series[0]) else { continue };
@@ -120,7 +120,7 @@ async fn from_partition_sums(
         }
         cells.check_size()?;
         charge.set(cells.memory_bytes()).await;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     cells.finish()
 }

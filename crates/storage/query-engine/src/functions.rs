@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::label_name;
 use flamelake_model::query::PartialQuery;
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::select::{SelectedPartition, SeriesFilter, select_series};
 use crate::{PartitionInfo, ProfileSource, SourceError};
@@ -14,21 +14,21 @@ use crate::{PartitionInfo, ProfileSource, SourceError};
 pub(crate) async fn search_functions(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    index_query: &FunctionIndexQuery,
-) -> Result<FunctionIndex, SourceError> {
+    index_query: &FunctionSearchQuery,
+) -> Result<FunctionSearchResult, SourceError> {
     // The list of found functions stops growing at the query's limit. The other size limits are checked later, after the results of all
     // blocks and ingesters are merged.
-    let mut index = FunctionIndex::new(index_query.limit);
+    let mut index = FunctionSearchResult::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {
-            if index_query.functions.is_match(name) && index.admits(name) {
+            if index_query.functions.is_match(name) && index.check_room_for(name) {
                 let mut at = place.at.clone();
                 at.add_file(file.to_owned());
                 index.add(name, &place.service, at);
             }
         };
         source.functions(place.part, &mut sink).await?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     Ok(index)
 }
@@ -43,7 +43,7 @@ struct PartitionDetails {
 async fn partition_details(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    index_query: &FunctionIndexQuery,
+    index_query: &FunctionSearchQuery,
 ) -> Result<Vec<PartitionDetails>, SourceError> {
     let filter = SeriesFilter::for_labels(query, &index_query.selection);
     let partitions = source.partitions();

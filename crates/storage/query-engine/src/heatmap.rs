@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use flamelake_model::heatmap::{DOTS_MAX, Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::heatmap::{
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery,
+};
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
@@ -13,7 +15,7 @@ use crate::bounds::check_dots;
 use crate::labels::without_annotations;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, SourceError};
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one dot (a time and a value) per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the
 /// groups are sorted.
@@ -28,8 +30,8 @@ pub(crate) async fn query_heatmap(
     for partition in select_series(source, &filter).await? {
         groups.start_partition(&partition);
         match heatmap_query.kind {
-            DotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
-            DotKind::Span => spans(source, &partition, &filter, &mut groups, stats).await?,
+            HeatmapDotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
+            HeatmapDotKind::Span => spans(source, &partition, &filter, &mut groups, stats).await?,
         }
     }
     Ok(groups.finish())
@@ -46,7 +48,7 @@ async fn profiles(
         let mut sink = |series: u32, profiles: &[ProfileRow]| {
             stats.profiles += profiles.len() as u64;
             for profile in profiles {
-                let key = DotKey {
+                let key = HeatmapDotKey {
                     time: TimestampNs(profile.time_ns),
                     profile_id: profile.id,
                     span_id: 0,
@@ -57,7 +59,7 @@ async fn profiles(
         };
         source.profiles(partition.part, series, filter.from, filter.to, &mut sink).await?;
         check_dots(groups.count)?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     Ok(())
 }
@@ -80,19 +82,19 @@ async fn spans(
         };
         source.samples(partition.part, series, filter.from, filter.to, columns, &mut sink).await?;
         check_dots(groups.count)?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     Ok(())
 }
 
 /// Calls `take` for each sample of a profile that has a span. The span id 0 means no span.
-fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(DotKey, i64)) {
+fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(HeatmapDotKey, i64)) {
     for at in profile.samples_start as usize..profile.samples_end as usize {
         let (Some(&span_id), Some(&value)) = (batch.spans.get(at), batch.values.get(at)) else { return };
         if span_id != 0 {
             let trace_id = batch.traces.get(at).copied().unwrap_or_default();
             let time = TimestampNs(profile.time_ns);
-            take(DotKey { time, profile_id: ProfileId([0; 16]), span_id, trace_id }, value);
+            take(HeatmapDotKey { time, profile_id: ProfileId([0; 16]), span_id, trace_id }, value);
         }
     }
 }
@@ -102,7 +104,7 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,
-    dots: Vec<BTreeMap<DotKey, Dot>>,
+    dots: Vec<BTreeMap<HeatmapDotKey, HeatmapDot>>,
     count: usize,
     /// For each series of the current partition: the index of its group, and the labels that its heatmap dots are reported with.
     series: HashMap<u32, (usize, Labels)>,
@@ -134,13 +136,13 @@ impl<'a> Groups<'a> {
         }
     }
 
-    fn add(&mut self, series: u32, key: DotKey, value: i64) {
+    fn add(&mut self, series: u32, key: HeatmapDotKey, value: i64) {
         let Some((group, labels)) = self.series.get(&series) else { return };
-        let dot = Dot { key, value, labels: labels.clone() };
+        let dot = HeatmapDot { key, value, labels: labels.clone() };
         match self.dots[*group].get_mut(&key) {
             Some(known) => known.add(&dot),
             // Stop collecting. The count is already above the limit, so the next size check fails the query.
-            None if self.count > DOTS_MAX => {}
+            None if self.count > HEATMAP_DOTS_MAX => {}
             None => {
                 self.count += 1;
                 self.dots[*group].insert(key, dot);

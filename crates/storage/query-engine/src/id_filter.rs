@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
-use flamelake_model::sample_ids::{IdMatcher, SampleIds};
+use flamelake_model::sample_ids::{SampleIdMatcher, SampleIds};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
@@ -20,7 +20,7 @@ pub(crate) const ID_COLUMNS: SampleColumns = SampleColumns { spans: true, traces
 /// A view of a [`ProfileSource`] that has only the samples with a matching span, trace or profile id.
 pub(crate) struct IdFilteredSource<'a> {
     source: &'a dyn ProfileSource,
-    matchers: Vec<IdMatcher>,
+    matchers: Vec<SampleIdMatcher>,
     /// If true, a profile without any matching sample is kept, with a total of 0.
     keeps_profiles: bool,
 }
@@ -28,7 +28,7 @@ pub(crate) struct IdFilteredSource<'a> {
 impl<'a> IdFilteredSource<'a> {
     /// Wraps `source` in the filter. Returns `None` if the query's selector has no matcher on span, trace or profile ids.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
-        let matchers = IdMatcher::from_selector(&query.selection().selector);
+        let matchers = SampleIdMatcher::from_selector(&query.selection().selector);
         let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
         (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
     }
@@ -45,7 +45,7 @@ struct PassingRows {
 }
 
 impl PassingRows {
-    fn of(batch: &SampleBatch<'_>, matchers: &[&IdMatcher], keeps_profiles: bool) -> Self {
+    fn of(batch: &SampleBatch<'_>, matchers: &[&SampleIdMatcher], keeps_profiles: bool) -> Self {
         let mut rows = Self::default();
         // Consecutive samples often have the same ids, or no ids. Reuse the previous result to avoid running a regular expression for each
         // sample.
@@ -117,7 +117,8 @@ impl ProfileSource for IdFilteredSource<'_> {
         let entries = self.source.series(part).await?;
         let mut narrow = |batch: SampleBatch<'_>| {
             let labels = &entries[batch.series as usize].labels;
-            let matchers: Vec<&IdMatcher> = self.matchers.iter().filter(|one| one.applies_to(labels)).collect();
+            let matchers: Vec<&SampleIdMatcher> =
+                self.matchers.iter().filter(|one| one.tests_samples_of(labels)).collect();
             if matchers.is_empty() {
                 return sink(batch);
             }

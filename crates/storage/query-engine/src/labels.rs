@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, Selection};
-use flamelake_model::service_list::{derive_labels, listed_labels};
+use flamelake_model::service_list::{derive_labels, labels_answerable_from_metadata};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
@@ -76,7 +76,7 @@ pub(crate) async fn query_label_sets(
 /// Whether a label query has to read the series, because the service name and profile types of each partition cannot answer it.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
-    !is_hidden && listed_labels(query).is_none()
+    !is_hidden && labels_answerable_from_metadata(query).is_none()
 }
 
 async fn collect_strings(
@@ -137,13 +137,13 @@ pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
 /// Whether a label is internal, so that label queries hide it. One such label names the sampling rule that kept a profile. The others are
 /// markers, such as the one for profiles without samples.
 fn is_annotation(name: &str) -> bool {
-    name == label_name::SAMPLED_BY || empty_profile::is_marker(name)
+    name == label_name::SAMPLING_RULE || empty_profile::is_hidden_label(name)
 }
 
 /// If a sampling rule kept the profiles of this series, returns that rule as the annotation `pyroscope.ingest.sampled`, which Pyroscope
 /// clients expect.
 pub(crate) fn sampling_annotation(labels: &Labels) -> Option<Label> {
-    let value = labels.get(label_name::SAMPLED_BY)?;
+    let value = labels.get(label_name::SAMPLING_RULE)?;
     Some(Label { name: "pyroscope.ingest.sampled".into(), value: value.into() })
 }
 

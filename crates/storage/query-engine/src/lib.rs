@@ -35,12 +35,12 @@ mod heatmap;
 mod merge;
 mod bounds;
 
-pub use block_plan::{BlockPlan, PartitionSubset, reads_symbols};
+pub use block_plan::{BlockReadPlan, PartitionSubset, reads_symbols};
 pub use execute::{execute, execute_cached};
-pub use merge::Merger;
-pub use partition_sum::list_summed_partitions;
+pub use merge::PartialAnswerMerger;
+pub use partition_sum::list_partitions_with_cached_sums;
 pub use result_cache::{CacheKey, CacheValue, QueryCache, ResultCache};
-pub use service_sum::{ServiceSum, ServiceSumBuilder};
+pub use service_sum::{ServiceSampleSum, ServiceSampleSumBuilder};
 pub use source::{BlockReader, PartitionContentId, PartitionInfo, ProfileSource, SourceError, for_each_function};
 
 #[cfg(test)]

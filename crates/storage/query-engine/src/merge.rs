@@ -4,4 +4,4 @@ use flamelake_model::merge;
 use flamelake_pprof::PprofSum;
 
 /// Merges the answers that several blocks and ingesters gave to one query. The result is the same as if all rows were stored together.
-pub type Merger = merge::Merger<PprofSum>;
+pub type PartialAnswerMerger = merge::QueryResultMerger<PprofSum>;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::top_k::{CallTrie, SourceTree};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
@@ -36,7 +36,7 @@ struct PartitionSum {
 
 impl CacheValue for PartitionSum {
     fn own_bytes(&self) -> usize {
-        self.trees.iter().map(|tree| size_of::<SourceTree>() + tree.value_bytes()).sum()
+        self.trees.iter().map(|tree| size_of::<SourceTree>() + tree.memory_bytes_without_trie()).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
@@ -75,7 +75,7 @@ impl<'a> PartitionSumReader<'a> {
         filter: &'a SampleFilter,
         cache: &'a QueryCache,
     ) -> Self {
-        let has_id_matchers = !IdMatcher::from_selector(&query.selection().selector).is_empty();
+        let has_id_matchers = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
         Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
@@ -184,7 +184,7 @@ impl<'a> PartitionSumReader<'a> {
 /// # Errors
 /// Fails like [`execute`](crate::execute()).
 #[boxed]
-pub async fn list_summed_partitions(
+pub async fn list_partitions_with_cached_sums(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCache,
@@ -202,7 +202,7 @@ pub async fn list_summed_partitions(
 
 /// Whether the query needs only one sum per service: it has a single time bucket, and groups by no label other than `service_name`.
 pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
-    series.last_point() == series.selection.range.start()
+    series.last_point_time() == series.selection.range.start()
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
@@ -211,7 +211,7 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
 /// One exception is a query that has a stack filter and requests only totals. It needs no function names, so reading its samples directly
 /// is cheaper than building those sums.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
-    let needs_no_tree = series.functions.is_none() && series.filter.stacks.is_some();
+    let needs_no_tree = series.functions.selects_nothing() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree
 }
 

@@ -7,11 +7,13 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
-use flamelake_model::query::{GoPgo, PartialQuery, QueryStats, SampleFilter};
+use flamelake_model::query::{GoPgoOptions, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::top_k::LocalTopK;
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{Coverage, FunctionParts, MappingParts, MappingRef, PprofBuilder, is_go_instance};
+use flamelake_pprof::{
+    FunctionParts, MappingParts, MappingRef, MergedProfileTiming, PprofBuilder, is_go_generic_instantiation,
+};
 use flamelake_symbols::{LineView, SymbolDetail, SymbolSource};
 
 use self::filtered::FilteredExport;
@@ -21,15 +23,15 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
-use flamelake_runtime::pause;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
 pub(crate) async fn export_pprof(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     filter: &SampleFilter,
-    go_pgo: Option<GoPgo>,
+    go_pgo: Option<GoPgoOptions>,
     shown: Option<&LocalTopK>,
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, SourceError> {
@@ -37,7 +39,7 @@ pub(crate) async fn export_pprof(
     let mut builder = PprofBuilder::with_go_pgo(go_pgo);
     let mut covered = CoverageCollector::default();
     let shown = shown.map(KeptCallPaths::new);
-    let mut charge = Charge::empty();
+    let mut charge = MemoryReservation::empty();
     // An export for Go's profile-guided optimisation (PGO) uses whole profiles, and ignores the filter on the call path
     // (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
@@ -71,9 +73,9 @@ pub(crate) async fn export_pprof(
             translator.add(&sums, &site, None, &mut builder);
         }
         covered.add(source, &partition, &series_filter, filter).await?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
-    builder.add_coverage(covered.coverage);
+    builder.add_timing(covered.coverage);
     // Count an extra 50% against the query's memory limit for the encoded profile, which is smaller than the builder's tables.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
@@ -103,7 +105,7 @@ const PROFILES_SEEN_MAX: usize = 1 << 20;
 /// Adds up the time that the matching profiles cover. A profile that was split into several series by its sample labels is counted once.
 #[derive(Default)]
 struct CoverageCollector {
-    coverage: Coverage,
+    coverage: MergedProfileTiming,
     seen: HashSet<ProfileId, foldhash::fast::RandomState>,
 }
 
@@ -122,12 +124,16 @@ impl CoverageCollector {
                 for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                     if self.seen.len() >= PROFILES_SEEN_MAX || self.seen.insert(profile.id) {
                         let ProfileRow { time_ns, duration_ns, period, .. } = *profile;
-                        self.coverage.add(Coverage { time_nanos: time_ns, duration_nanos: duration_ns, period });
+                        self.coverage.add(MergedProfileTiming {
+                            time_nanos: time_ns,
+                            duration_nanos: duration_ns,
+                            period,
+                        });
                     }
                 }
             };
             source.profiles(partition.part, series, from, to, &mut sink).await?;
-            pause().await;
+            yield_to_other_tasks().await;
         }
         Ok(())
     }
@@ -182,7 +188,7 @@ impl<'a> SymbolTranslator<'a> {
             leaf_first.clear();
             leaf_first.extend(leaf);
             leaf_first.extend(locations.iter().rev());
-            builder.sample(&leaf_first, sum);
+            builder.add_sample(&leaf_first, sum);
         });
     }
 
@@ -204,7 +210,7 @@ impl<'a> SymbolTranslator<'a> {
         let mapping = self.mapping(view.mapping, builder);
         let lines: Vec<Line> =
             lines().map(|line| Line { function: self.function(line.function, builder), line: line.line }).collect();
-        let new = builder.location(mapping, view.address, view.is_folded, &lines);
+        let new = builder.intern_location(mapping, view.address, view.is_folded, &lines);
         *slot(&mut self.locations, location) = Some(new);
         new
     }
@@ -214,7 +220,7 @@ impl<'a> SymbolTranslator<'a> {
             return *known;
         }
         let view = self.symbols.mapping(mapping);
-        let new = builder.mapping(MappingParts {
+        let new = builder.intern_mapping(MappingParts {
             memory_start: view.memory_start,
             memory_limit: view.memory_limit,
             file_offset: view.file_offset,
@@ -234,13 +240,17 @@ impl<'a> SymbolTranslator<'a> {
             return *known;
         }
         let view = self.symbols.function(function);
-        let (name, system_name) = match is_go_instance(view.name, view.system_name) {
+        let (name, system_name) = match is_go_generic_instantiation(view.name, view.system_name) {
             true if self.is_for_compiler => (view.system_name, view.system_name),
             true => (view.name, view.name),
             false => (view.name, view.system_name),
         };
-        let new =
-            builder.function(FunctionParts { name, system_name, filename: view.filename, start_line: view.start_line });
+        let new = builder.intern_function(FunctionParts {
+            name,
+            system_name,
+            filename: view.filename,
+            start_line: view.start_line,
+        });
         *slot(&mut self.functions, function) = Some(new);
         new
     }

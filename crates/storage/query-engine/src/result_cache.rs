@@ -141,7 +141,7 @@ impl ResultCache {
     }
 
     /// Drops all entries of a tenant.
-    pub fn forget(&self, tenant: &TenantId) {
+    pub fn forget_tenant(&self, tenant: &TenantId) {
         let mut entries = self.0.lock();
         let slots = Vec::from_iter(entries.by_slot.keys().filter(|slot| slot.0 == *tenant).cloned());
         slots.iter().for_each(|slot| drop(entries.remove(slot)));
@@ -188,12 +188,12 @@ impl QueryCache {
     }
 
     /// Returns for how many partitions this query had to add up the samples, because their sum was not cached.
-    pub fn computed_sums(&self) -> u64 {
+    pub fn partition_sum_misses(&self) -> u64 {
         self.counts.computed.load(Ordering::Relaxed)
     }
 
     /// Returns for how many partitions this query found the sum of the samples in the cache.
-    pub fn reused_sums(&self) -> u64 {
+    pub fn partition_sum_hits(&self) -> u64 {
         self.counts.reused.load(Ordering::Relaxed)
     }
 

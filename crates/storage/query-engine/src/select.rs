@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{TimeCells, UsableSums};
-use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_block::sums::{QueryTimeCells, UsablePrecomputedSums};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
-use flamelake_model::sample_ids::{IdMatcher, admits_series};
+use flamelake_model::sample_ids::{SampleIdMatcher, may_match_series};
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;
 use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
@@ -35,10 +35,10 @@ pub(crate) struct SeriesFilter<'a> {
     stripped: bool,
     /// The names of the labels that differ within one push, such as `handler`. It is set only for coverage queries, which find when each
     /// process pushed. They read whole pushes, so they ignore matchers on these labels and also select profiles without samples.
-    sample_labels: Option<&'a SampleLabels>,
+    sample_labels: Option<&'a SampleLabelNames>,
     processes: Option<&'a ProcessFilter>,
     /// The kind of precomputed block sums that can answer the query, if any.
-    pub(crate) sums: Option<UsableSums>,
+    pub(crate) sums: Option<UsablePrecomputedSums>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
@@ -55,39 +55,43 @@ impl<'a> SeriesFilter<'a> {
     /// matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
-        let stripped = selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED);
+        let stripped =
+            selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::STRIPPED_BY_SAMPLING);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
         let filter =
-            Self { stripped, sample_labels, processes: query.processes(), ..Self::for_labels(query, selection) };
+            Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
         Self { sums: filter.choose_sums(query), ..filter }
     }
 
     /// Decides which precomputed sums of a block give the same result as reading the individual rows.
-    fn choose_sums(&self, query: &PartialQuery) -> Option<UsableSums> {
+    fn choose_sums(&self, query: &PartialQuery) -> Option<UsablePrecomputedSums> {
         self.type_id
             .as_ref()
-            .filter(|_| !self.stripped && IdMatcher::from_selector(&self.selection.selector).is_empty())?;
-        let cells = |cell_ms: i64| TimeCells::new(self.from, self.to, cell_ms);
+            .filter(|_| !self.stripped && SampleIdMatcher::from_selector(&self.selection.selector).is_empty())?;
+        let cells = |cell_ms: i64| QueryTimeCells::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };
         match query {
             PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
-                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLED_BY);
-                Some(if is_pooled { UsableSums::Pools } else { UsableSums::Pushes }(cells(query.cell_ms)))
+                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLING_RULE);
+                Some(if is_pooled { UsablePrecomputedSums::Pools } else { UsablePrecomputedSums::Pushes }(cells(
+                    query.cell_ms,
+                )))
             }
             PartialQuery::Tree { filter, .. }
             | PartialQuery::TreeSet { filter, .. }
             | PartialQuery::FunctionSums { filter, .. }
             | PartialQuery::Pprof { filter, .. } => (self.selects_only_by_service()
                 && RowFilter::new(filter).accepts_all())
-            .then(|| UsableSums::Stacks(cells(i64::MAX))),
+            .then(|| UsablePrecomputedSums::Stacks(cells(i64::MAX))),
             PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
                 let first = query.selection.range.start();
                 let step_ms = query.step_ms;
                 let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
-                let cell_ms = if query.last_point() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
-                cell_ms.map(cells).map(UsableSums::Stacks)
+                let cell_ms =
+                    if query.last_point_time() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
+                cell_ms.map(cells).map(UsablePrecomputedSums::Stacks)
             }
             _ => None,
         }
@@ -114,7 +118,7 @@ impl<'a> SeriesFilter<'a> {
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
             && (has_type || self.sample_labels.is_some())
-            && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
+            && self.selection.selector.may_match_label(label_name::SERVICE_NAME, &partition.service_name)
     }
 
     /// Whether a series matches the query's time range, profile type, selector and process filter.
@@ -132,7 +136,9 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn has_type_and_time(&self, entry: &SeriesEntry) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
             && match &self.type_id {
-                Some(id) if self.sample_labels.is_some() => empty_profile::type_of(&entry.labels) == Some(id),
+                Some(id) if self.sample_labels.is_some() => {
+                    empty_profile::profile_type_of_series(&entry.labels) == Some(id)
+                }
                 Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
                 None => !empty_profile::is_empty_series(&entry.labels),
             }
@@ -144,9 +150,13 @@ impl<'a> SeriesFilter<'a> {
         let unmarked = self
             .sample_labels
             .filter(|_| empty_profile::is_empty_series(labels))
-            .map(|_| empty_profile::unmark(labels));
+            .map(|_| empty_profile::to_regular_series_labels(labels));
         let labels = unmarked.as_ref().unwrap_or(labels);
-        self.selection.selector.matchers().iter().all(|matcher| is_ignored(matcher) || admits_series(matcher, labels))
+        self.selection
+            .selector
+            .matchers()
+            .iter()
+            .all(|matcher| is_ignored(matcher) || may_match_series(matcher, labels))
     }
 
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {
@@ -165,7 +175,7 @@ fn holds(sorted: &[Arc<str>], id: &str) -> bool {
 }
 
 fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::SAMPLED) == Some("true")
+    labels.get(label_name::STRIPPED_BY_SAMPLING) == Some("true")
 }
 
 /// The matching series of one partition.
@@ -202,7 +212,7 @@ pub(crate) async fn select_series(
         }
         if matched >= SERIES_BETWEEN_PAUSES {
             matched = 0;
-            pause().await;
+            yield_to_other_tasks().await;
         }
     }
     Ok(selected)

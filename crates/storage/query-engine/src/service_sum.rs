@@ -9,10 +9,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_model::query::{PartialAnswer, PartialQuery, QueryStats, SampleFilter, Selection};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
-use flamelake_runtime::{boxed, pause};
+use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetail, SymbolSnapshot, SymbolSource, SymbolTable};
 use parking_lot::Mutex;
 
@@ -25,7 +25,7 @@ use crate::{CacheValue, PartitionInfo, ProfileSource, QueryCache, SourceError, e
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct ServiceSum {
+pub struct ServiceSampleSum {
     series: Arc<[SeriesEntry]>,
     symbols: SymbolSnapshot,
     stacks: Vec<u32>,
@@ -34,9 +34,9 @@ pub struct ServiceSum {
     stats: QueryStats,
 }
 
-/// Builds a [`ServiceSum`]. Several tasks may add their blocks at the same time.
+/// Builds a [`ServiceSampleSum`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct ServiceSumBuilder {
+pub struct ServiceSampleSumBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
     series: Arc<[SeriesEntry]>,
@@ -55,19 +55,19 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl ServiceSumBuilder {
+impl ServiceSampleSumBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
     /// if one sum per stack cannot answer the query, or if other queries are unlikely to reuse the sum.
     pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
-        let filter = query.filter()?;
+        let filter = query.sample_filter()?;
         let is_one_sum = match query {
             PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } | PartialQuery::FunctionSums { .. } => true,
             PartialQuery::FunctionSeries(series) => is_one_sum_per_service(series),
             _ => false,
         };
         let has_whole_profiles =
-            RowFilter::new(filter).accepts_all() && IdMatcher::from_selector(&selection.selector).is_empty();
+            RowFilter::new(filter).accepts_all() && SampleIdMatcher::from_selector(&selection.selector).is_empty();
         let is_one_process = filter.processes.as_ref().is_some_and(|processes| processes.ranges.len() <= 1);
         if !is_one_sum || !has_whole_profiles || is_one_process {
             return None;
@@ -105,8 +105,12 @@ impl ServiceSumBuilder {
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
-    pub async fn add(&self, source: &dyn ProfileSource, query: &PartialQuery) -> Result<Vec<ServiceSum>, SourceError> {
-        let subset = query.processes().map(|filter| ProcessFilteredSource { source, filter });
+    pub async fn add(
+        &self,
+        source: &dyn ProfileSource,
+        query: &PartialQuery,
+    ) -> Result<Vec<ServiceSampleSum>, SourceError> {
+        let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
         let all = SampleFilter::default();
@@ -117,7 +121,7 @@ impl ServiceSumBuilder {
             let sums = StackSums::with_partial_sums(symbols.stack_count());
             let values = sum_stacks(source, &partition, &series_filter, &all, sums, true, &mut stats).await?;
             full.extend(self.add_partition(&*symbols, values.into_parts(), &stats));
-            pause().await;
+            yield_to_other_tasks().await;
         }
         Ok(full)
     }
@@ -127,9 +131,9 @@ impl ServiceSumBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<ServiceSum> {
+    ) -> Option<ServiceSampleSum> {
         let mut growing = self.growing.lock();
-        growing.symbols.absorb_ignoring_builds(symbols, &mut values);
+        growing.symbols.import_stacks_ignoring_builds(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
         sums.resize(symbols.stack_count() as usize, 0);
         for (stack, value) in values {
@@ -143,7 +147,7 @@ impl ServiceSumBuilder {
 
     /// Returns the summed samples, and whether they include everything that was added. They do not if [`Self::add`] reached the memory
     /// limit and has already returned a part.
-    pub fn finish(&self) -> (ServiceSum, bool) {
+    pub fn finish(&self) -> (ServiceSampleSum, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
         (growing.freeze(&self.series), is_whole)
@@ -155,7 +159,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesEntry]>) -> ServiceSum {
+    fn freeze(self, series: &Arc<[SeriesEntry]>) -> ServiceSampleSum {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -169,20 +173,26 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        ServiceSum { series: Arc::clone(series), symbols: self.symbols.snapshot(), stacks, values, stats: self.stats }
+        ServiceSampleSum {
+            series: Arc::clone(series),
+            symbols: self.symbols.snapshot(),
+            stacks,
+            values,
+            stats: self.stats,
+        }
     }
 }
 
-impl ServiceSum {
+impl ServiceSampleSum {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`ServiceSumBuilder::new`].
+    /// that was passed to [`ServiceSampleSumBuilder::new`].
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub async fn answer(&self, query: &PartialQuery, cache: &QueryCache) -> Result<PartialAnswer, SourceError> {
+    pub async fn run_query(&self, query: &PartialQuery, cache: &QueryCache) -> Result<PartialAnswer, SourceError> {
         let mut query = query.clone();
         query.selection_mut().selector = Selector::all();
-        query.filter_mut().into_iter().for_each(|filter| filter.processes = None);
+        query.sample_filter_mut().into_iter().for_each(|filter| filter.processes = None);
         Ok(PartialAnswer { stats: self.stats.clone(), ..execute_cached(self, &query, cache).await? })
     }
 
@@ -199,7 +209,7 @@ impl ServiceSum {
     }
 }
 
-impl CacheValue for ServiceSum {
+impl CacheValue for ServiceSampleSum {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -207,7 +217,7 @@ impl CacheValue for ServiceSum {
 
 /// The time range arguments are ignored, because the sum's single profile is in the range of every query that runs on it.
 #[async_trait]
-impl ProfileSource for ServiceSum {
+impl ProfileSource for ServiceSampleSum {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }

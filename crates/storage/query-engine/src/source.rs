@@ -9,7 +9,7 @@ use flamelake_block::meta::Ulid;
 pub use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{StatusError, TimestampNs};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
@@ -141,7 +141,7 @@ pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'
     let mut has_unnamed = false;
     for stack in 1..symbols.stack_count() {
         if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
-            pause().await;
+            yield_to_other_tasks().await;
         }
         let location = symbols.stack_location(stack);
         if !locations.is_new(location) {
@@ -160,7 +160,7 @@ pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'
     }
     for node in 1..symbols.function_node_count() {
         if (node as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
-            pause().await;
+            yield_to_other_tasks().await;
         }
         let name = symbols.name(symbols.function_node_name(node));
         if names.insert(name) {

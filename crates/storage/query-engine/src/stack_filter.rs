@@ -9,8 +9,8 @@ use std::sync::Arc;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::CallTrie;
-use flamelake_runtime::pause;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolDetail, SymbolSource};
 
 use crate::select::SelectedPartition;
@@ -106,11 +106,12 @@ pub(crate) async fn match_locations<'a>(
     symbols: &'a dyn SymbolSource,
     stacks: &'a StackFilter,
     service: &'a str,
-) -> (LocationMatcher<'a>, Charge) {
-    let charge = Charge::reserve(symbols.stack_count() as usize * LocationMatcher::STACK_BYTES).await;
+) -> (LocationMatcher<'a>, MemoryReservation) {
+    let charge =
+        MemoryReservation::reserve(symbols.stack_count() as usize * LocationMatcher::WORKING_BYTES_PER_STACK).await;
     let mut matcher = LocationMatcher::new(symbols, stacks, service);
-    while matcher.advance() {
-        pause().await;
+    while matcher.match_next_batch() {
+        yield_to_other_tasks().await;
     }
     (matcher, charge)
 }

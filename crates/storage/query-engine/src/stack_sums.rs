@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use flamelake_block::sums::TimeCells;
+use flamelake_block::sums::QueryTimeCells;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
@@ -11,7 +11,7 @@ use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
 const DENSE_SHARE: u32 = 16;
@@ -218,7 +218,8 @@ pub(crate) async fn read_samples(
     // Read the precomputed sums of the whole service first. `gaps` are the parts of the time range that they do not cover.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
-            Box::pin(block.summed_service(part as u16, *first, TimeCells::new(from, to, i64::MAX), sink)).await?
+            Box::pin(block.read_service_rollups(part as u16, *first, QueryTimeCells::new(from, to, i64::MAX), sink))
+                .await?
         }
         _ => vec![(from, to)],
     };
@@ -228,7 +229,7 @@ pub(crate) async fn read_samples(
                 Some(columns) => source.samples(part, series, from, to, columns, sink).await?,
                 None => source.summed(part, series, from, to, sink).await?,
             }
-            pause().await;
+            yield_to_other_tasks().await;
         }
     }
     Ok(())

@@ -8,11 +8,11 @@ mod function_index;
 mod function_series;
 mod stack_filter;
 
-use flamelake_model::function_index::FunctionIndexQuery;
+use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{Dot, DotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDots, HeatmapQuery};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgo, PartialAnswer, PartialQuery, PartialResult, PartialTimeSeries,
+    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialAnswer, PartialQuery, PartialResult, PartialTimeSeries,
     SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::selector::Selector;
@@ -21,7 +21,7 @@ use futures::executor::block_on;
 use proptest::prelude::*;
 
 use self::double::{MemorySource, TestProfile, TestSample};
-use crate::{Merger, execute};
+use crate::{PartialAnswerMerger, execute};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
@@ -60,7 +60,7 @@ fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialAnswer {
 /// Renders a tree result as sorted folded stacks, each with its self value.
 fn folded(answer: &PartialAnswer) -> Vec<String> {
     let PartialResult::Tree(tree) = &answer.result else { panic!("expected a tree: {answer:?}") };
-    tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
+    tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
 
 /// The fields of a pprof profile that describe its samples.
@@ -131,7 +131,7 @@ fn pprof_meaning(bytes: &[u8]) -> Vec<String> {
     lines
 }
 
-fn pprof(filter: SampleFilter, go_pgo: Option<GoPgo>) -> Vec<String> {
+fn pprof(filter: SampleFilter, go_pgo: Option<GoPgoOptions>) -> Vec<String> {
     let query = PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter, go_pgo, shown: None };
     match ask(&fleet(), &query).result {
         PartialResult::Pprof(bytes) => pprof_meaning(&bytes),
@@ -153,7 +153,7 @@ fn profiles_keep_locations_with_their_inlined_functions() {
 #[test]
 fn pgo_keeps_the_leaf_side_and_ignores_the_call_site() {
     let filter = SampleFilter { call_site: vec!["nope".to_owned()], ..SampleFilter::default() };
-    let shaped = pprof(filter, Some(GoPgo { keep_locations: 1, aggregate_callees: true }));
+    let shaped = pprof(filter, Some(GoPgoOptions { keep_locations: 1, aggregate_callees: true }));
     assert_eq!(shaped, [" 3", "leaf:0 7", "other:0 11", "work:0 5"]);
 }
 
@@ -175,7 +175,12 @@ fn fleet() -> Vec<TestProfile> {
         profile(2, 200, labels("a", CPU, &[("pod", "p2")]), &[("main;work+inlined;leaf", 7)]),
         profile(3, 200, labels("b", CPU, &[("zone", "z")]), &[("main;other", 11)]),
         profile(4, 300, labels("a", HEAP, &[("pod", "p1")]), &[("main;alloc", 1000)]),
-        profile(5, 200, labels("a", CPU, &[("pod", "p1"), (label_name::SAMPLED, "true")]), &[("main", 999)]),
+        profile(
+            5,
+            200,
+            labels("a", CPU, &[("pod", "p1"), (label_name::STRIPPED_BY_SAMPLING, "true")]),
+            &[("main", 999)],
+        ),
     ]
 }
 
@@ -337,7 +342,7 @@ fn exemplars_sum_a_profile_over_its_series() {
 
 #[test]
 fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
-    let kept = |rule: &str| labels("a", CPU, &[("pod", "p"), (label_name::SAMPLED_BY, rule)]);
+    let kept = |rule: &str| labels("a", CPU, &[("pod", "p"), (label_name::SAMPLING_RULE, rule)]);
     let fleet = [
         profile(1, 100, labels("a", CPU, &[("pod", "p")]), &[("main", 6)]),
         profile(2, 150, kept("half"), &[("main", 5)]),
@@ -355,7 +360,7 @@ fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     assert_eq!(series[0].points[1].exemplar().unwrap().labels, labels("a", CPU, &[]));
     let names = PartialQuery::LabelNames(untyped("{}", 0, 1000));
     assert_eq!(strings(ask(&fleet, &names)), ["__name__", "__profile_type__", "pod", "service_name"]);
-    let name = label_name::SAMPLED_BY.to_owned();
+    let name = label_name::SAMPLING_RULE.to_owned();
     let values = PartialQuery::LabelValues { selection: untyped("{}", 0, 1000), name: name.clone() };
     assert_eq!(strings(ask(&fleet, &values)), [""; 0]);
     for label_names in [vec![], vec!["service_name".to_owned(), "pod".to_owned(), name]] {
@@ -373,7 +378,7 @@ fn of_equal_exemplars_the_smallest_id_wins() {
     }
 }
 
-fn dots(profiles: &[TestProfile], kind: DotKind, group_by: &[&str]) -> Vec<String> {
+fn dots(profiles: &[TestProfile], kind: HeatmapDotKind, group_by: &[&str]) -> Vec<String> {
     let query = PartialQuery::Heatmap(HeatmapQuery {
         selection: selection("{}", 100, 200),
         group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
@@ -384,7 +389,7 @@ fn dots(profiles: &[TestProfile], kind: DotKind, group_by: &[&str]) -> Vec<Strin
     let PartialResult::Heatmap(groups) = ask(profiles, &query).result else {
         panic!("unexpected result, expected heatmap")
     };
-    let dot = |dot: &Dot| {
+    let dot = |dot: &HeatmapDot| {
         let key = dot.key;
         let pod = dot.labels.get("pod").unwrap_or("-");
         format!(" {}#{}/{}/{}={}{pod}", key.time.to_ms(), key.profile_id.0[15], key.span_id, key.trace_id[0], dot.value)
@@ -405,9 +410,9 @@ fn heatmaps_have_a_dot_for_each_profile_and_read_one_step_before_the_start() {
         profile(3, 200, labels("a", CPU, &[("pod", "q"), ("core", "1")]), &[("main", 4)]),
         profile(4, 201, labels("a", CPU, &[("pod", "p")]), &[("main", 5)]),
     ];
-    assert_eq!(dots(&fleet, DotKind::Profile, &[]), [": 50#2/0/0=2p 200#3/0/0=7-"]);
-    assert_eq!(dots(&fleet, DotKind::Profile, &["pod"]), ["p: 50#2/0/0=2- 200#3/0/0=3-", "q: 200#3/0/0=4-"]);
-    assert_eq!(dots(&fleet, DotKind::Span, &[]), [""; 0]);
+    assert_eq!(dots(&fleet, HeatmapDotKind::Profile, &[]), [": 50#2/0/0=2p 200#3/0/0=7-"]);
+    assert_eq!(dots(&fleet, HeatmapDotKind::Profile, &["pod"]), ["p: 50#2/0/0=2- 200#3/0/0=3-", "q: 200#3/0/0=4-"]);
+    assert_eq!(dots(&fleet, HeatmapDotKind::Span, &[]), [""; 0]);
 }
 
 #[test]
@@ -417,7 +422,7 @@ fn heatmaps_of_spans_sum_the_samples_of_a_span() {
         sample.span = span;
         sample.trace = [trace; 16];
     }
-    assert_eq!(dots(&[profile], DotKind::Span, &[]), [": 100#0/7/1=6p 100#0/7/2=8p"]);
+    assert_eq!(dots(&[profile], HeatmapDotKind::Span, &[]), [": 100#0/7/1=6p 100#0/7/2=8p"]);
 }
 
 #[test]
@@ -511,7 +516,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                 3 => PartialQuery::Tree { selection: typed, filter },
                 4 => PartialQuery::Pprof { selection: typed, filter, go_pgo: None, shown: None },
                 5 => {
-                    let go_pgo = Some(GoPgo { keep_locations: 2, aggregate_callees: flag });
+                    let go_pgo = Some(GoPgoOptions { keep_locations: 2, aggregate_callees: flag });
                     PartialQuery::Pprof { selection: typed, filter, go_pgo, shown: None }
                 }
                 6 => PartialQuery::TimeSpan(all),
@@ -519,7 +524,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     selection: typed,
                     group_by: vec!["pod".to_owned()],
                     step_ms,
-                    kind: if kind == 7 { DotKind::Profile } else { DotKind::Span },
+                    kind: if kind == 7 { HeatmapDotKind::Profile } else { HeatmapDotKind::Span },
                     labels: flag,
                 }),
                 9 | 10 => PartialQuery::FunctionSeries(FunctionSeriesQuery {
@@ -531,15 +536,15 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                 }),
                 // Functions are found per partition. With a selector on other labels, the result could depend on how rows are spread over
                 // sources, so select only by service.
-                11 => PartialQuery::Functions(FunctionIndexQuery {
+                11 => PartialQuery::Functions(FunctionSearchQuery {
                     selection: untyped("{service_name=~\"s[01]\"}", 0, 10_000),
                     functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),
                     limit: step_ms as usize % 4 + 1,
                 }),
                 12 | 13 => {
-                    let mut sample_labels = flamelake_model::process::SampleLabels::default();
+                    let mut sample_labels = flamelake_model::process::SampleLabelNames::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
-                    PartialQuery::Coverage(flamelake_model::coverage::CoverageQuery {
+                    PartialQuery::Coverage(flamelake_model::coverage::PushCoverageQuery {
                         may_pool: true,
                         selection: typed,
                         profile_ids: Vec::new(),
@@ -584,7 +589,7 @@ proptest! {
     ) {
         let whole: Vec<TestProfile> = pushes.iter().flat_map(|(push, _)| push.clone()).collect();
         let expected = ask(&whole, &query);
-        let mut merger = Merger::new(&query, u64::MAX);
+        let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
         for place in 0..4 {
             let part: Vec<TestProfile> =
                 pushes.iter().filter(|(_, at)| *at == place).flat_map(|(push, _)| push.clone()).collect();

@@ -11,7 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::{Label, ProfileId, hourly, is_state, is_state_series};
+use flamelake_model::{Label, ProfileId, hourly, is_snapshot_series, is_snapshot_type};
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
@@ -24,7 +24,7 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, QueryCache, SourceError};
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns the points of every group, sorted by group.
 pub(crate) async fn query_time_series(
@@ -62,7 +62,7 @@ async fn sum_profiles(
         };
         source.profiles(partition.part, series, filter.from, filter.to, &mut sink).await?;
         buckets.check()?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     Ok(())
 }
@@ -106,7 +106,7 @@ async fn sum_samples(
         };
         source.samples(partition.part, series, filter.from, filter.to, rows.columns(), &mut sink).await?;
         buckets.check()?;
-        pause().await;
+        yield_to_other_tasks().await;
     }
     if in_range { Ok(()) } else { Err(unknown_stack_error(source)) }
 }
@@ -152,7 +152,7 @@ impl<'a> Buckets<'a> {
             entries: std::sync::Arc::new([]),
             group_of: HashMap::default(),
             annotation_of: HashMap::new(),
-            all_states: query.selection.profile_type.as_ref().is_some_and(|kind| is_state(&kind.to_string())),
+            all_states: query.selection.profile_type.as_ref().is_some_and(|kind| is_snapshot_type(&kind.to_string())),
             states: HashSet::default(),
             counted: HashMap::default(),
             is_hourly: false,
@@ -163,7 +163,7 @@ impl<'a> Buckets<'a> {
     /// Assigns the partition's series to groups.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
-        self.is_hourly = hourly::is_hourly(&self.entries[0].labels);
+        self.is_hourly = hourly::is_hourly_sum(&self.entries[0].labels);
         self.group_of.clear();
         self.annotation_of.clear();
         self.states.clear();
@@ -178,7 +178,7 @@ impl<'a> Buckets<'a> {
                 self.points.push(GroupPoints::default());
             }
             self.group_of.insert(series, group);
-            if self.all_states || is_state_series(labels) {
+            if self.all_states || is_snapshot_series(labels) {
                 self.states.insert(series);
             }
             if let Some(annotation) = sampling_annotation(labels) {
@@ -194,7 +194,7 @@ impl<'a> Buckets<'a> {
         let points = &mut self.points[group];
         let is_new =
             !self.states.contains(&series) || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-        points.add(bucket, value, u64::from(is_new) * hourly::to_summary(profile, self.is_hourly).pushes);
+        points.add(bucket, value, u64::from(is_new) * hourly::row_to_push_summary(profile, self.is_hourly).pushes);
         if let Some(annotation) = self.annotation_of.get(&series) {
             points.annotate(bucket, annotation);
         }

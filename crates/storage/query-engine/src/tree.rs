@@ -1,13 +1,13 @@
 //! Adds up the selected samples of each partition, and combines these sums into a query result. The result is one merged call tree, a set
 //! of unmerged trees, or a table of functions.
 
-use flamelake_model::function_series::FunctionMatch;
+use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::function_sums::FunctionSums;
 use flamelake_model::query::QueryStats;
-use flamelake_model::top_k::{Demand, SourceTree, TreeSet};
+use flamelake_model::top_k::{SourceTree, TopKRequest, TreeSet};
 use flamelake_model::tree::Tree;
-use flamelake_runtime::pause;
-use flamelake_runtime::query_memory::{Charge, QueryMemory};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;
 use crate::{SourceError, bounds};
@@ -31,11 +31,12 @@ impl TreeReader<'_> {
     }
 
     /// Returns the trees of all partitions as a set, which postpones the expensive merging by function name.
-    pub(crate) async fn read_tree_set(self, demand: &Demand) -> Result<TreeSet, SourceError> {
+    pub(crate) async fn read_tree_set(self, demand: &TopKRequest) -> Result<TreeSet, SourceError> {
         let mut all = TreeSet::new(demand.clone());
-        let bytes_max = if QueryMemory::current().is_frugal() { 0 } else { bounds::process_bounds().tree_bytes };
+        let bytes_max =
+            if QueryMemoryAccount::current().should_save_memory() { 0 } else { bounds::process_bounds().tree_bytes };
         let mut add = |tree| {
-            all.add_within(tree, bytes_max);
+            all.add_within_memory_limit(tree, bytes_max);
             all.memory_bytes()
         };
         self.each_tree(&mut add).await?;
@@ -43,7 +44,7 @@ impl TreeReader<'_> {
     }
 
     /// Returns the self value and the total of each selected function.
-    pub(crate) async fn read_function_sums(self, functions: &FunctionMatch) -> Result<FunctionSums, SourceError> {
+    pub(crate) async fn read_function_sums(self, functions: &FunctionSelector) -> Result<FunctionSums, SourceError> {
         // `tables` is a stack in which each table is less than half as long as the one below it. Tables of similar size are merged to keep
         // it that way. Merging every service into one long table would take quadratic time.
         let mut tables = Vec::<FunctionSums>::new();
@@ -64,12 +65,12 @@ impl TreeReader<'_> {
 
     /// Passes the trees of all partitions to `add`, which returns the memory of the answer so far.
     async fn each_tree(self, add: &mut (dyn FnMut(SourceTree) -> usize + Send)) -> Result<(), SourceError> {
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for partition in self.sums.select_partitions().await? {
             for tree in self.sums.read_trees(&partition, self.stats).await? {
                 charge.set(add(tree)).await;
             }
-            pause().await;
+            yield_to_other_tasks().await;
         }
         Ok(())
     }

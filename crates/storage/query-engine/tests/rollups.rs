@@ -7,10 +7,10 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, BlockWriter, block_folder};
-use flamelake_model::function_index::FunctionIndexQuery;
+use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{
-    FunctionMatch, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult, SampleFilter, Selection,
+    FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult, SampleFilter, Selection,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
@@ -39,7 +39,7 @@ fn partition(random: &mut StdRng) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame.build(), &mut stacks);
+    table.intern_frame(&frame.build(), &mut stacks);
     stacks.sort_unstable();
     stacks.dedup();
     let series = (0..SERIES).map(|pod| series(pod, &stacks, random)).collect();
@@ -98,7 +98,7 @@ fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> 
             range: TimeRange::new(TimestampMs(start_ms), TimestampMs(start_ms + minutes * MINUTE_MS)).unwrap(),
         },
         filter,
-        functions: FunctionMatch::All,
+        functions: FunctionSelector::All,
         group_by: vec!["pod".to_owned()],
         step_ms,
     })
@@ -113,7 +113,7 @@ async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeries, u64
 #[tokio::test]
 async fn a_block_lists_its_functions_without_reading_samples() {
     let reader = reader(partition(&mut seeded_rng("a_block_lists_its_functions")), false).await;
-    let query = PartialQuery::Functions(FunctionIndexQuery {
+    let query = PartialQuery::Functions(FunctionSearchQuery {
         selection: Selection {
             profile_type: None,
             selector: Selector::all(),

@@ -11,7 +11,7 @@ mod append;
 mod filter;
 
 pub use filter::{FilteredSymbols, LocationMatcher};
-pub use flamelake_pprof::unnamed_frame;
+pub use flamelake_pprof::name_unsymbolised_frame;
 pub use snapshot::SymbolSnapshot;
-pub use source::{FunctionView, LineView, LocationView, MappingView, SymbolDetail, SymbolSource, TableId};
+pub use source::{FunctionView, LineView, LocationView, MappingView, SymbolDetail, SymbolSource, SymbolTableId};
 pub use table::{NATIVE_BUILD_IDS_MAX, SymbolTable};

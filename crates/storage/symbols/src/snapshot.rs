@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::append::{AppendSlices, AppendText, AppendVec, Span};
-use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId};
+use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId};
 
 /// A function. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,7 +52,7 @@ pub(crate) struct FunctionNode {
 /// All strings, functions, locations, mappings and tree nodes of a symbol table. A clone shares their memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rows {
-    id: TableId,
+    id: SymbolTableId,
     pub(crate) text: AppendText,
     pub(crate) strings: AppendVec<Span>,
     pub(crate) functions: AppendVec<FunctionRow>,
@@ -99,7 +99,7 @@ impl SymbolSnapshot {
 }
 
 impl SymbolSource for SymbolSnapshot {
-    fn table_id(&self) -> Option<TableId> {
+    fn table_id(&self) -> Option<SymbolTableId> {
         Some(self.rows.id)
     }
 

@@ -65,11 +65,11 @@ pub enum SymbolDetail {
     Locations,
 }
 
-/// A process-wide unique id of a symbol table. `TableId::default()` generates a new id.
+/// A process-wide unique id of a symbol table. `SymbolTableId::default()` generates a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct TableId(u64);
+pub struct SymbolTableId(u64);
 
-impl Default for TableId {
+impl Default for SymbolTableId {
     fn default() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         Self(NEXT.fetch_add(1, Ordering::Relaxed))
@@ -117,7 +117,7 @@ pub trait SymbolSource: Send + Sync {
     }
     /// Returns the id of the append-only symbol table that these symbols come from, if there is one. Two snapshots with the same table id
     /// and the same number of stacks have the same stacks.
-    fn table_id(&self) -> Option<TableId> {
+    fn table_id(&self) -> Option<SymbolTableId> {
         None
     }
     /// Looks up a location. Requires [`SymbolDetail::Locations`].

@@ -9,8 +9,8 @@ mod fingerprint;
 
 use std::ops::Range;
 
-use flamelake_pprof::frame::{Frame, Line, Mapping};
-use flamelake_pprof::unnamed_frame;
+use flamelake_pprof::frame::{Line, Mapping, ProfileFrame};
+use flamelake_pprof::name_unsymbolised_frame;
 
 use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
@@ -92,7 +92,7 @@ impl SymbolTable {
 
     /// Interns all symbols of one encoded profile (`frame`), and sets `out[i]` to the table's id for the profile's stack `i`. The cost is
     /// linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern(&mut self, frame: &Frame, out: &mut Vec<u32>) {
+    pub fn intern_frame(&mut self, frame: &ProfileFrame, out: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
         out.clear();
@@ -122,7 +122,7 @@ impl SymbolTable {
         size_of::<Self>() + self.rows.memory_bytes() + self.index.memory_bytes() + self.scratch.memory_bytes()
     }
 
-    fn intern_locations(&mut self, frame: &Frame) {
+    fn intern_locations(&mut self, frame: &ProfileFrame) {
         let Self { rows, index, scratch } = self;
         for location in &frame.locations {
             scratch.mapping(frame, location.mapping, rows, index);
@@ -142,7 +142,7 @@ impl SymbolTable {
 
     /// Translates, hashes and looks up each batch of stacks in three separate loops, so that the CPU does not stall on the result of the
     /// previous step.
-    fn intern_stacks(&mut self, frame: &Frame, out: &mut Vec<u32>) {
+    fn intern_stacks(&mut self, frame: &ProfileFrame, out: &mut Vec<u32>) {
         let Self { rows, index, scratch } = self;
         let ids = &scratch.locations[..];
         let mut translated = Vec::<[u8; 4]>::new();
@@ -209,7 +209,7 @@ impl Index {
         let names = self.location_names.range(location);
         if names.is_empty() {
             let LocationRow { mapping, address, .. } = *rows.locations.get(location);
-            let name = unnamed_frame(rows.string(rows.mappings.get(mapping).filename), address);
+            let name = name_unsymbolised_frame(rows.string(rows.mappings.get(mapping).filename), address);
             let name = self.string(rows, &name);
             return self.function_child(rows, node, name);
         }
@@ -305,7 +305,7 @@ fn record_native_build_id(known: &mut Vec<u32>, rows: &Rows, mapping: u32) {
 }
 
 impl Scratch {
-    fn start(&mut self, frame: &Frame) {
+    fn start(&mut self, frame: &ProfileFrame) {
         let reset = |ids: &mut Vec<u32>, len: usize| {
             ids.clear();
             ids.resize(len, UNKNOWN);
@@ -317,7 +317,7 @@ impl Scratch {
         self.locations.reserve(frame.locations.len());
     }
 
-    fn string(&mut self, frame: &Frame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
+    fn string(&mut self, frame: &ProfileFrame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
         let slot = &mut self.strings[at as usize];
         if *slot == UNKNOWN {
             *slot = index.string(rows, frame.strings.get(at));
@@ -325,7 +325,7 @@ impl Scratch {
         *slot
     }
 
-    fn lines(&mut self, frame: &Frame, lines: &[Line], rows: &mut Rows, index: &mut Index) {
+    fn lines(&mut self, frame: &ProfileFrame, lines: &[Line], rows: &mut Rows, index: &mut Index) {
         self.lines.clear();
         for line in lines {
             let function = self.function(frame, line.function, rows, index);
@@ -333,7 +333,7 @@ impl Scratch {
         }
     }
 
-    fn function(&mut self, frame: &Frame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
+    fn function(&mut self, frame: &ProfileFrame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
         if self.functions[at as usize] == UNKNOWN {
             let function = &frame.functions[at as usize];
             let row = FunctionRow {
@@ -347,7 +347,7 @@ impl Scratch {
         self.functions[at as usize]
     }
 
-    fn mapping(&mut self, frame: &Frame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
+    fn mapping(&mut self, frame: &ProfileFrame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {
         if self.mappings[at as usize] == UNKNOWN {
             let Mapping {
                 memory_start,

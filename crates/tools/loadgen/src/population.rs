@@ -174,7 +174,12 @@ mod tests {
         let stacks = [("main;idle", 2), ("main;a;sort;less", 1), ("main;b;sort;swap", 1)];
         let profile =
             stacks.iter().fold(ProfileBuilder::cpu(), |profile, (stack, value)| profile.stack(stack, &[*value]));
-        CpuPopulation::new(Recording::decode(&profile.plain()).unwrap(), size, &mut StdRng::seed_from_u64(1)).unwrap()
+        CpuPopulation::new(
+            Recording::decode(&profile.encode_uncompressed()).unwrap(),
+            size,
+            &mut StdRng::seed_from_u64(1),
+        )
+        .unwrap()
     }
 
     fn folded(recording: &Recording, stack: &Stack) -> String {

@@ -30,7 +30,7 @@ use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::release::Release;
-use crate::report::Report;
+use crate::report::SimulationReport;
 use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::wiring::{ProcessContext, outcome_name};
 use crate::world::{Event, ProcessId, World, panic_text};
@@ -49,12 +49,12 @@ const RESTARTING: u32 = 4;
 const EVENTS_MAX: u64 = 2_000_000;
 
 /// Runs the simulation for one seed.
-pub fn run(seed: u64, plant: PlantedBug) -> Report {
+pub fn run_simulation(seed: u64, plant: PlantedBug) -> SimulationReport {
     simulate(seed, plant, false)
 }
 
-/// Like [`run`], but also records the trace.
-pub fn run_traced(seed: u64, plant: PlantedBug) -> Report {
+/// Like [`run_simulation`], but also records the trace.
+pub fn run_simulation_with_trace(seed: u64, plant: PlantedBug) -> SimulationReport {
     simulate(seed, plant, true)
 }
 
@@ -66,7 +66,7 @@ thread_local! {
     static TRACED: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
 }
 
-fn simulate(seed: u64, plant: PlantedBug, traced: bool) -> Report {
+fn simulate(seed: u64, plant: PlantedBug, traced: bool) -> SimulationReport {
     watch_panics();
     if traced {
         collect_logs();
@@ -196,7 +196,7 @@ impl Driver {
         }
     }
 
-    fn end(mut self, seed: u64) -> Report {
+    fn end(mut self, seed: u64) -> SimulationReport {
         for process in &mut self.processes {
             process.kill();
         }
@@ -209,7 +209,7 @@ impl Driver {
         let (failures, trace, hash, lines) = self.world.finish();
         PANICS.take();
         let ledger = self.ledger.lock();
-        Report {
+        SimulationReport {
             seed,
             failures,
             trace,
@@ -692,8 +692,8 @@ impl Driver {
 /// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies this profile in query results.
 fn frame(layout: Layout, name: &str, number: u32, service: &str) -> Bytes {
     let frame = FrameBuilder::cpu(&layout.service(service, number))
-        .folded(&format!("main;{name} 1"))
-        .id_from(u128::from(number));
+        .folded_stacks(&format!("main;{name} 1"))
+        .id_from_number(u128::from(number));
     let mut bytes = Vec::new();
     frame.time_ns(layout.time_ns(number)).build().encode(&mut bytes);
     bytes.into()

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_compactor::{CompactorConfig, CompactorPosition, Ownership};
+use flamelake_compactor::{CompactorConfig, CompactorPosition, TenantOwnership};
 use flamelake_model::TenantId;
 
 use crate::release::Release;
@@ -95,7 +95,7 @@ impl CompactorOwnership {
     }
 }
 
-impl Ownership for CompactorOwnership {
+impl TenantOwnership for CompactorOwnership {
     fn owns(&self, tenant: &TenantId) -> bool {
         self.seat.is_none_or(|seat| tenant.as_str().len() % seat.count == seat.index)
     }

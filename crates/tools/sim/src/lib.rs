@@ -25,6 +25,6 @@ mod plan;
 mod mistake;
 mod driver;
 
-pub use driver::{run, run_traced};
+pub use driver::{run_simulation, run_simulation_with_trace};
 pub use plant::PlantedBug;
-pub use report::{CommitCounts, Report};
+pub use report::{CommitCounts, SimulationReport};

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_runtime::clock::SystemClock;
-use flamelake_sim::{PlantedBug, Report, run, run_traced};
+use flamelake_sim::{PlantedBug, SimulationReport, run_simulation, run_simulation_with_trace};
 
 /// The number of failing seeds that are reported in full. Further seeds get one line each.
 const SHOWN_MAX: usize = 10;
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
 
 /// Runs one seed and prints its trace. Returns true if the run passed.
 fn replay(seed: u64, plant: PlantedBug) -> bool {
-    let report = run_traced(seed, plant);
+    let report = run_simulation_with_trace(seed, plant);
     let mut out = std::io::stdout().lock();
     for line in &report.trace {
         // Stop at a write error, because the reader may have closed the pipe, as `head` does.
@@ -75,7 +75,7 @@ fn replay(seed: u64, plant: PlantedBug) -> bool {
     report.failures.is_empty()
 }
 
-fn summary(report: &Report) -> String {
+fn summary(report: &SimulationReport) -> String {
     format!(
         "seed {}: {} events in {:.1} s of simulated time, {} frames acknowledged, {} not, {} queries answered, {} not, trace {:016x}: {}",
         report.seed,
@@ -106,7 +106,7 @@ fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let next = AtomicU64::new(first);
     let totals = Totals::default();
-    let failed = Mutex::new(Vec::<Report>::new());
+    let failed = Mutex::new(Vec::<SimulationReport>::new());
     let finished = AtomicBool::new(false);
     let clock = SystemClock::shared();
     std::thread::scope(|scope| {
@@ -154,13 +154,13 @@ fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     failed.is_empty() && played == count
 }
 
-fn work(next: &AtomicU64, end: u64, plant: PlantedBug, totals: &Totals, failed: &Mutex<Vec<Report>>) {
+fn work(next: &AtomicU64, end: u64, plant: PlantedBug, totals: &Totals, failed: &Mutex<Vec<SimulationReport>>) {
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= end {
             return;
         }
-        let report = run(seed, plant);
+        let report = run_simulation(seed, plant);
         totals.acknowledged.fetch_add(report.acknowledged, Ordering::Relaxed);
         totals.answered.fetch_add(report.answered, Ordering::Relaxed);
         totals.unanswered.fetch_add(report.unanswered, Ordering::Relaxed);

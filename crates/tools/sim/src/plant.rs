@@ -10,8 +10,8 @@ use bytes::Bytes;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, OpenMark, StoredCommit};
-use flamelake_journal::log::{Log, OldLog, PutError, SegmentStream};
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, OpenLogMark, StoredCommit};
+use flamelake_journal::log::{OldLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
@@ -41,7 +41,7 @@ pub enum PlantedBug {
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
-    /// An ingester's commit omits the `OpenMark`, the catalog entry which says that its log holds unflushed rows of the tenant.
+    /// An ingester's commit omits the `OpenLogMark`, the catalog entry which says that its log holds unflushed rows of the tenant.
     MissingMark,
 }
 
@@ -89,7 +89,7 @@ impl PlantedBug {
             return bytes;
         }
         let Ok(mut stored) = StoredCommit::parse(&bytes) else { return bytes };
-        stored.commit.covered.retain(|key, _| OpenMark::from_key(key).is_some() != (self == Self::MissingMark));
+        stored.commit.covered.retain(|key, _| OpenLogMark::from_key(key).is_some() != (self == Self::MissingMark));
         stored.to_bytes().into()
     }
 
@@ -162,11 +162,11 @@ impl LogStore for PlantedLogs {
         self.logs.epochs(ingester).await
     }
 
-    async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
+    async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError> {
         if self.plant != PlantedBug::AcknowledgeBeforeDurable {
             return self.logs.create(log).await;
         }
-        let log: Arc<dyn Log> = Arc::from(self.logs.create(log).await?);
+        let log: Arc<dyn WritableLog> = Arc::from(self.logs.create(log).await?);
         Ok(Box::new(EagerLog { log, clock: Arc::clone(self.clock()), last: Arc::default() }))
     }
 
@@ -178,15 +178,15 @@ impl LogStore for PlantedLogs {
 }
 
 struct EagerLog {
-    log: Arc<dyn Log>,
+    log: Arc<dyn WritableLog>,
     clock: SharedClock,
     /// Keeps the delayed writes in order.
     last: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[async_trait]
-impl Log for EagerLog {
-    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), PutError> {
+impl WritableLog for EagerLog {
+    async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError> {
         if seq == 1 {
             return self.log.put(seq, bytes).await;
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterQueryApi, IngesterSet, Member, QueryTargets};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterQueryApi, IngesterSet, IngestersForQueries};
 use flamelake_config::ByteSize;
 use flamelake_distributor::DistributorConfig;
 use flamelake_model::StatusError;
@@ -43,7 +43,7 @@ impl Release {
         DistributorConfig { tenant_rate_per_shard, ..default }
     }
 
-    pub(crate) fn query_targets(self, targets: Arc<dyn QueryTargets>) -> Arc<dyn QueryTargets> {
+    pub(crate) fn query_targets(self, targets: Arc<dyn IngestersForQueries>) -> Arc<dyn IngestersForQueries> {
         match self {
             Self::WithoutMarks => Arc::new(IgnoringMarks(targets)),
             Self::Current => targets,
@@ -51,10 +51,10 @@ impl Release {
     }
 }
 
-struct IgnoringMarks(Arc<dyn QueryTargets>);
+struct IgnoringMarks(Arc<dyn IngestersForQueries>);
 
 #[async_trait]
-impl QueryTargets for IgnoringMarks {
+impl IngestersForQueries for IgnoringMarks {
     fn all(&self) -> IngesterSet {
         IngesterSet { marking: BTreeSet::new(), ..self.0.all() }
     }
@@ -67,7 +67,7 @@ impl QueryTargets for IgnoringMarks {
         self.0.changed(epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
         self.0.stand_ins(missing)
     }
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, StoreGatewayApi,
 };
-use flamelake_cluster::{KnownIngester, Remote, RingView};
+use flamelake_cluster::{KnownIngester, MemberConnector, RingView};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_ring::Member;
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 /// (the epoch) that it has. The real server waits in the same way.
 const NOTE_WITHIN: Duration = Duration::from_secs(1);
 
-/// The simulated implementation of [`Remote`], through which one process calls the others in place of gRPC. Cheap to clone.
+/// The simulated implementation of [`MemberConnector`], through which one process calls the others in place of gRPC. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct SimRemote {
     pub(crate) world: Arc<World>,
@@ -40,7 +40,7 @@ impl fmt::Debug for SimRemote {
 }
 
 #[async_trait]
-impl Remote for SimRemote {
+impl MemberConnector for SimRemote {
     fn ingester(&self, name: &str, address: &str) -> Arc<dyn IngesterApi> {
         let ingester = RemoteIngester { remote: self.clone(), to: name.to_owned(), address: address.to_owned() };
         self.world.plant.wrap_ingester(Arc::new(ingester))
@@ -58,7 +58,7 @@ impl Remote for SimRemote {
             };
             tokio::select! {
                 biased;
-                _ = ring.until(|snapshot| snapshot.epoch() >= epoch) => {}
+                _ = ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= epoch) => {}
                 () = clock.sleep(NOTE_WITHIN) => {}
             }
             Ok(ring.epoch())

@@ -6,7 +6,7 @@ use flamelake_catalog::{RemovalReason, StoredCommit};
 
 /// The result of one simulation run.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct SimulationReport {
     /// The seed that reproduces the run.
     pub seed: u64,
     /// The guarantees that were violated. Empty if the run passed.
@@ -67,7 +67,7 @@ impl CommitCounts {
         self.upgrades += u64::from(stored.commit.is_empty());
         if let Some(first) = stored.commit.add.first().filter(|meta| meta.is_split) {
             self.splits += 1;
-            self.further_splits += u64::from(1 << first.shard.bits() > stored.commit.add.len());
+            self.further_splits += u64::from(1 << first.shard.prefix_bits() > stored.commit.add.len());
         }
     }
 }

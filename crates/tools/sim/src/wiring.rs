@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
-use flamelake_catalog::{CatalogConfig, CatalogStore, FORMAT_MAX};
-use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, Lifecycle};
+use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
+use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_distributor::{Distributors, RouteDeps, RoutedIngesters};
+use flamelake_distributor::{DistributorCount, RouteDeps, RoutedIngesters};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
-use flamelake_ring::{Instance, MemberId, Ring, RingConfig, RingDeps, Role};
+use flamelake_ring::{MemberId, MemberIdentity, Ring, RingConfig, RingDeps, Role};
 use flamelake_rpc::Tenancy;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::format_error_chain;
@@ -91,7 +91,8 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog = Arc::new(catalog.with_members(common_format(&self.world, self.release, members), drop));
+        let catalog =
+            Arc::new(catalog.with_cluster_format_callbacks(common_format(&self.world, self.release, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -112,7 +113,7 @@ impl ProcessContext {
         let deps = RingDeps { clock: Arc::clone(&self.clock), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(etcd), config, deps).await.map_err(text)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or(0);
-        let instance = Instance {
+        let instance = MemberIdentity {
             id: MemberId::parse(&self.name)?,
             incarnation: Ulid::from_parts(now_ms, self.clock.random()),
             roles: roles.to_vec(),
@@ -120,8 +121,8 @@ impl ProcessContext {
             zone: String::new(),
             log_url: roles.contains(&Role::Ingester).then(|| "bucket".to_owned()),
             opens_marks: roles.contains(&Role::Ingester) && self.release == Release::Current,
-            storage_format: (self.release == Release::Current).then_some(FORMAT_MAX),
-            reads_format: (self.release == Release::Current).then_some(FORMAT_MAX),
+            storage_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
+            reads_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
         };
         let remote = SimRemote {
             world: Arc::clone(&self.world),
@@ -136,17 +137,18 @@ impl ProcessContext {
     }
 
     fn serve(&self, cluster: &Cluster, ingester: Option<Arc<dyn IngesterApi>>) {
-        let ring = Some((cluster.handle(), Arc::clone(&self.clock)));
+        let ring = Some((cluster.ring_handle(), Arc::clone(&self.clock)));
         self.endpoints.set_service(PeerApis { ingester, ring });
     }
 
     /// Runs an ingester until it is stopped, or until another process takes over its name.
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut lifecycle = Lifecycle::new(Arc::clone(&self.clock));
+        let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
-        lifecycle.ring(&cluster);
+        lifecycle.supervise_ring(&cluster);
         let members = Arc::downgrade(&cluster.members());
-        let Storage { bucket, catalog, registry } = self.storage(move || members.upgrade()?.storage_format());
+        let Storage { bucket, catalog, registry } =
+            self.storage(move || members.upgrade()?.common_storage_format_version());
         let journal =
             JournalConfig { url: "bucket".to_owned(), tombstone_keep: TOMBSTONE_KEEP, ..JournalConfig::default() };
         let logs = open_log_store(&journal, &bucket, Arc::clone(&self.clock), &registry).map_err(text)?;
@@ -168,27 +170,27 @@ impl ProcessContext {
         };
         let ingester = Ingester::start(&self.name, config, journal, deps).await;
         let ingester = Arc::new(ingester.map_err(|error| format_error_chain(&error))?);
-        self.serve(&cluster, Some(cluster.admit(Arc::clone(&ingester) as _)));
-        lifecycle.ingester(&ingester, &cluster);
+        self.serve(&cluster, Some(cluster.wrap_ingester_with_admission(Arc::clone(&ingester) as _)));
+        lifecycle.supervise_ingester(&ingester, &cluster);
         self.run_member(lifecycle, &cluster, Some(&ingester), stop).await
     }
 
     /// Runs a front-end process, which combines a distributor, a querier and a store-gateway.
     pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut lifecycle = Lifecycle::new(Arc::clone(&self.clock));
+        let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
-        lifecycle.ring(&cluster);
+        lifecycle.supervise_ring(&cluster);
         let Storage { bucket, catalog, registry } = self.storage(|| None);
         let routes = RouteDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
-            distributors: Distributors::alone(),
+            distributors: DistributorCount::single(),
             registry: registry.clone(),
         };
         let write = RoutedIngesters::new(&self.release.distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
-            memory: MemoryPressure::never(),
+            memory: MemoryPressure::unlimited(),
             bucket,
             clock: Arc::clone(&self.clock),
             registry: registry.clone(),
@@ -203,7 +205,7 @@ impl ProcessContext {
             registry,
         };
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
-        let read = Querier::new(config, deps).http(Tenancy::Multi);
+        let read = Querier::new(config, deps).http_routes(Tenancy::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await
@@ -214,9 +216,10 @@ impl ProcessContext {
         // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
         // members). It only reads the ring, to find the ingesters and the release of each member.
         let cluster = self.cluster(&[Role::Compactor]).await?;
-        let ring = cluster.handle();
+        let ring = cluster.ring_handle();
         let layout = Layout(self.world.seed());
-        let Storage { bucket, catalog, registry } = self.storage(move || Some(ring.snapshot().storage_format()));
+        let Storage { bucket, catalog, registry } =
+            self.storage(move || Some(ring.snapshot().common_storage_format_version()));
         let config = CompactorConfig {
             cleanup_interval: Duration::from_secs(20),
             compaction_interval: Duration::from_secs(15),
@@ -251,7 +254,7 @@ impl ProcessContext {
     /// Runs as a member of the ring until the process is asked to stop, or another process takes over its id.
     async fn run_member(
         &self,
-        lifecycle: Lifecycle,
+        lifecycle: ProcessLifecycle,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
         stop: oneshot::Receiver<ShutdownMode>,
@@ -260,8 +263,8 @@ impl ProcessContext {
         let stop_requested = async {
             tokio::select! {
                 biased;
-                ending = stop => cluster.prepare_to_leave(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.superseded() => why = "another process took over its id",
+                ending = stop => cluster.set_leaves_at_stop(ending == Ok(ShutdownMode::Leave)),
+                () = cluster.wait_until_superseded() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());

@@ -8,7 +8,7 @@ use crate::tools;
 
 /// A certificate authority (CA). Dropping it deletes its files and those of the certificates it has issued.
 #[derive(Debug)]
-pub struct Authority {
+pub struct TestCertificateAuthority {
     openssl: PathBuf,
     folder: tempfile::TempDir,
 }
@@ -22,13 +22,13 @@ pub struct CertificateFiles {
     pub key: PathBuf,
 }
 
-impl Authority {
+impl TestCertificateAuthority {
     /// Creates a certificate authority. If `openssl` is not installed, reports the test as skipped and returns `None`.
     ///
     /// # Panics
     /// If `openssl` fails.
     pub fn new(test_name: &str) -> Option<Self> {
-        let openssl = tools::program(test_name, "openssl", &["version"])?;
+        let openssl = tools::find_program(test_name, "openssl", &["version"])?;
         let folder = tempfile::Builder::new().prefix("flamelake-ca-").tempdir().expect("make a folder");
         let authority = Self { openssl, folder };
         authority.make("ca", "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign", &[]);
@@ -36,7 +36,7 @@ impl Authority {
     }
 
     /// Path of the CA certificate, which clients need in order to trust the certificates it issues.
-    pub fn certificate(&self) -> PathBuf {
+    pub fn certificate_path(&self) -> PathBuf {
         self.file("ca", "pem")
     }
 
@@ -44,10 +44,10 @@ impl Authority {
     ///
     /// # Panics
     /// If `openssl` fails.
-    pub fn issue(&self, name: &str) -> CertificateFiles {
+    pub fn issue_certificate(&self, name: &str) -> CertificateFiles {
         let extensions = "basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\n\
             extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=DNS:localhost,IP:127.0.0.1";
-        let certificate = self.certificate();
+        let certificate = self.certificate_path();
         let key = self.file("ca", "key");
         self.make(name, extensions, &[Path::new("-CA"), &certificate, Path::new("-CAkey"), &key]);
         CertificateFiles { certificate: self.file(name, "pem"), key: self.file(name, "key") }

@@ -37,7 +37,7 @@ impl FakeClock {
     }
 
     /// Returns a clone as a trait object.
-    pub fn shared(&self) -> Arc<dyn Clock> {
+    pub fn to_shared_clock(&self) -> Arc<dyn Clock> {
         Arc::new(self.clone())
     }
 
@@ -64,15 +64,15 @@ impl FakeClock {
     }
 
     /// The number of pending sleeps. Sleeps whose future was dropped are not counted.
-    pub fn sleepers(&self) -> usize {
+    pub fn pending_sleep_count(&self) -> usize {
         self.shared.state.lock().sleepers.iter().filter(|(_, wake)| !wake.is_closed()).count()
     }
 
     /// Waits until at least `count` sleeps are pending, so that a following [`advance`](Self::advance) cannot come too early.
-    pub async fn until_sleepers(&self, count: usize) {
+    pub async fn wait_for_pending_sleeps(&self, count: usize) {
         loop {
             let changed = self.shared.slept.notified();
-            if self.sleepers() >= count {
+            if self.pending_sleep_count() >= count {
                 return;
             }
             changed.await;
@@ -128,10 +128,10 @@ mod tests {
         let clock = FakeClock::at_unix_nanos(7);
         let short = tokio::spawn(clock.sleep(Duration::from_secs(1)));
         let long = clock.sleep(Duration::from_secs(5));
-        clock.until_sleepers(2).await;
+        clock.wait_for_pending_sleeps(2).await;
         clock.advance(Duration::from_secs(1));
         short.await.unwrap();
-        assert_eq!(clock.sleepers(), 1);
+        assert_eq!(clock.pending_sleep_count(), 1);
         assert_eq!(clock.unix_nanos(), 1_000_000_007);
         clock.advance(Duration::from_secs(4));
         long.await;

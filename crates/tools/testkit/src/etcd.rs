@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use flamelake_runtime::clock::SystemClock;
 
-use crate::certificates::{Authority, CertificateFiles};
+use crate::certificates::{CertificateFiles, TestCertificateAuthority};
 use crate::{free_port, tools};
 
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
 /// An etcd process that is running, paused or killed. Dropping it kills the process and deletes its folder.
 #[derive(Debug)]
-pub struct Etcd {
+pub struct EtcdProcess {
     binary: PathBuf,
     folder: tempfile::TempDir,
     name: String,
@@ -37,21 +37,21 @@ struct Tls {
     own: CertificateFiles,
 }
 
-impl Etcd {
+impl EtcdProcess {
     /// Starts a single etcd and waits until it is healthy. If etcd is not installed, reports a skip and returns `None`.
     ///
     /// # Panics
     /// If etcd is installed but does not start.
     pub fn start(test_name: &str) -> Option<Self> {
-        Self::start_several(test_name, 1)?.pop()
+        Self::start_cluster(test_name, 1)?.pop()
     }
 
     /// Like [`start`](Self::start), with mutual TLS. Clients must trust `authority` and present a certificate that it issued.
     ///
     /// # Panics
     /// If etcd is installed but does not start.
-    pub fn start_with_tls(test_name: &str, authority: &Authority) -> Option<Self> {
-        let tls = || Some(Tls { authority: authority.certificate(), own: authority.issue("etcd") });
+    pub fn start_with_tls(test_name: &str, authority: &TestCertificateAuthority) -> Option<Self> {
+        let tls = || Some(Tls { authority: authority.certificate_path(), own: authority.issue_certificate("etcd") });
         Self::start_as(test_name, 1, tls)?.pop()
     }
 
@@ -59,12 +59,12 @@ impl Etcd {
     ///
     /// # Panics
     /// If etcd is installed but does not start.
-    pub fn start_several(test_name: &str, count: usize) -> Option<Vec<Self>> {
+    pub fn start_cluster(test_name: &str, count: usize) -> Option<Vec<Self>> {
         Self::start_as(test_name, count, || None)
     }
 
     fn start_as(test_name: &str, count: usize, tls: impl Fn() -> Option<Tls>) -> Option<Vec<Self>> {
-        let binary = tools::program(test_name, "etcd", &["--version"])?;
+        let binary = tools::find_program(test_name, "etcd", &["--version"])?;
         let peer_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let member = |(at, port): (usize, &u16)| format!("n{at}=http://127.0.0.1:{port}");
         let members: Vec<String> = peer_ports.iter().enumerate().map(member).collect();
@@ -122,12 +122,12 @@ impl Etcd {
             joins_existing_cluster: true,
             child: None,
         };
-        learner.launch();
+        learner.restart();
         learner
     }
 
     /// Whether this member is the current leader. Returns false if it does not respond.
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         let status = Self::send_http(self.port, "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
             .unwrap_or_default();
         // The response contains `"member_id":"1"` in its header, and `"leader":"1"`.
@@ -146,7 +146,7 @@ impl Etcd {
     ///
     /// # Panics
     /// If etcd does not become healthy.
-    pub fn launch(&mut self) {
+    pub fn restart(&mut self) {
         self.spawn();
         self.until_healthy();
     }
@@ -156,7 +156,7 @@ impl Etcd {
     ///
     /// # Panics
     /// If the process cannot be spawned.
-    pub fn launch_without_waiting(&mut self) {
+    pub fn restart_without_waiting(&mut self) {
         self.spawn();
     }
 
@@ -212,8 +212,8 @@ impl Etcd {
         }
     }
 
-    /// Kills etcd and deletes its data, so that [`launch`](Self::launch) starts an empty etcd.
-    pub fn wipe(&mut self) {
+    /// Kills etcd and deletes its data, so that [`restart`](Self::restart) starts an empty etcd.
+    pub fn kill_and_delete_data(&mut self) {
         self.kill();
         std::fs::remove_dir_all(self.data()).expect("delete the data");
     }
@@ -257,7 +257,7 @@ impl Etcd {
     }
 }
 
-impl Drop for Etcd {
+impl Drop for EtcdProcess {
     fn drop(&mut self) {
         self.kill();
     }

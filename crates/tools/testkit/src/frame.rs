@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::ProfileId;
 use flamelake_model::label_name;
-use flamelake_pprof::frame::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
+use flamelake_pprof::frame::{Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringTable, ValueType};
 
-/// Builds a profile frame (the form in which distributors send a profile to ingesters) for one service. Each call of [`group`](Self::group)
+/// Builds a profile frame (the form in which distributors send a profile to ingesters) for one service. Each call of [`start_series`](Self::start_series)
 /// starts a new group of samples with its own labels.
 #[derive(Clone, Debug)]
 pub struct FrameBuilder {
@@ -59,14 +59,14 @@ impl FrameBuilder {
         Self::new(service, "process_cpu")
     }
 
-    /// Sets the profile id. To derive it from a number, use [`id_from`](Self::id_from).
+    /// Sets the profile id. To derive it from a number, use [`id_from_number`](Self::id_from_number).
     pub fn id(mut self, id: [u8; 16]) -> Self {
         self.id = ProfileId(id);
         self
     }
 
     /// Sets the profile id to the big-endian bytes of `number`.
-    pub fn id_from(self, number: u128) -> Self {
+    pub fn id_from_number(self, number: u128) -> Self {
         self.id(number.to_be_bytes())
     }
 
@@ -83,7 +83,7 @@ impl FrameBuilder {
     }
 
     /// Sets the sample types as (type, unit), one per value column.
-    pub fn types(mut self, types: &[(&str, &str)]) -> Self {
+    pub fn sample_types(mut self, types: &[(&str, &str)]) -> Self {
         self.types = types.iter().map(|(t, u)| ((*t).to_owned(), (*u).to_owned())).collect();
         self
     }
@@ -97,7 +97,7 @@ impl FrameBuilder {
 
     /// Starts a new group of samples, which form one series with these labels. The labels for the service, the profile name and the period
     /// are added automatically.
-    pub fn group(mut self, labels: &[(&str, &str)]) -> Self {
+    pub fn start_series(mut self, labels: &[(&str, &str)]) -> Self {
         let labels = labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect();
         self.groups.push(GroupSpec { labels, samples: Vec::new() });
         self
@@ -106,11 +106,11 @@ impl FrameBuilder {
     /// Adds a sample to the current group. If no group was started, it starts one without extra labels. `stack` starts at the root, with
     /// `;` between frames.
     pub fn stack(self, stack: &str, values: &[i64]) -> Self {
-        self.span_stack(stack, values, 0, [0; 16])
+        self.stack_with_span(stack, values, 0, [0; 16])
     }
 
     /// Like [`stack`](Self::stack), with a span id and a trace id.
-    pub fn span_stack(mut self, stack: &str, values: &[i64], span: u64, trace: [u8; 16]) -> Self {
+    pub fn stack_with_span(mut self, stack: &str, values: &[i64], span: u64, trace: [u8; 16]) -> Self {
         if self.groups.is_empty() {
             self.groups.push(GroupSpec::default());
         }
@@ -124,7 +124,7 @@ impl FrameBuilder {
     ///
     /// # Panics
     /// If a line does not end in one number per value column.
-    pub fn folded(mut self, text: &str) -> Self {
+    pub fn folded_stacks(mut self, text: &str) -> Self {
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let mut parts: Vec<&str> = line.rsplitn(self.types.len() + 1, ' ').collect();
             let stack = parts.pop().expect("rsplitn gives at least one part");
@@ -139,7 +139,7 @@ impl FrameBuilder {
     ///
     /// # Panics
     /// If a sample does not have one value per column.
-    pub fn build(self) -> Frame {
+    pub fn build(self) -> ProfileFrame {
         Assembler::default().assemble(self)
     }
 }
@@ -159,7 +159,7 @@ struct Assembler {
 }
 
 impl Assembler {
-    fn assemble(mut self, spec: FrameBuilder) -> Frame {
+    fn assemble(mut self, spec: FrameBuilder) -> ProfileFrame {
         self.string("");
         let mut merged: BTreeMap<BTreeMap<String, String>, BTreeMap<SampleKey, Vec<i64>>> = BTreeMap::new();
         for group in &spec.groups {
@@ -185,7 +185,7 @@ impl Assembler {
                 traces.push(trace);
             }
             let labels = labels.iter().map(|(n, v)| (self.string(n), self.string(v))).collect();
-            groups.push(Group { labels, samples_start, samples_end: stacks.len() as u32 });
+            groups.push(SampleGroup { labels, samples_start, samples_end: stacks.len() as u32 });
         }
         if spans.iter().all(|span| *span == 0) {
             spans.clear();
@@ -201,7 +201,7 @@ impl Assembler {
         let locations = (0..lines.len() as u32)
             .map(|at| Location { mapping: 0, address: 0, is_folded: false, lines_start: at, lines_end: at + 1 })
             .collect();
-        Frame {
+        ProfileFrame {
             id: spec.id,
             time_ns: spec.time_ns,
             duration_ns: spec.duration_ns,
@@ -287,13 +287,13 @@ mod tests {
     #[test]
     fn equal_stacks_of_a_group_are_summed() {
         let frame = FrameBuilder::cpu("s")
-            .group(&[("pod", "b")])
-            .folded("a;b 1\na;b 2\na 3")
-            .group(&[("pod", "a")])
-            .folded("a;b 4")
+            .start_series(&[("pod", "b")])
+            .folded_stacks("a;b 1\na;b 2\na 3")
+            .start_series(&[("pod", "a")])
+            .folded_stacks("a;b 4")
             .build();
         assert_eq!(frame.groups.len(), 2);
-        let pod = |group: &Group| {
+        let pod = |group: &SampleGroup| {
             let (_, value) = group.labels.iter().find(|(n, _)| frame.strings.get(*n) == "pod").unwrap();
             frame.strings.get(*value).to_owned()
         };

@@ -18,7 +18,7 @@ const INPUT_BYTES_MAX: usize = 64 << 10;
 ///
 /// # Panics
 /// If the target panics. A mutated input is printed first.
-pub fn run(name: &str, corpus: &[Vec<u8>], mut target: impl FnMut(&[u8])) {
+pub fn fuzz_with_mutations(name: &str, corpus: &[Vec<u8>], mut target: impl FnMut(&[u8])) {
     let mut rng = seeded_rng(name);
     let inputs = std::env::var("FLAMELAKE_FUZZ_INPUTS").ok().and_then(|n| n.parse().ok()).unwrap_or(INPUTS_DEFAULT);
     for entry in corpus {

@@ -22,12 +22,12 @@ pub mod stores;
 pub mod certificates;
 
 pub use clock::FakeClock;
-pub use etcd::Etcd;
+pub use etcd::EtcdProcess;
 pub use frame::FrameBuilder;
 pub use golden::assert_golden;
 pub use ports::free_port;
 pub use profile::ProfileBuilder;
-pub use seed::{rounds, seed, seeded_rng};
+pub use seed::{iteration_count, seed, seeded_rng};
 pub use shared::{package_dir, shared_dir, shared_file, shared_path};
 pub use skips::{SkipKind, skip};
 pub use tokio_clock::TokioClock;

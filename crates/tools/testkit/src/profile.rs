@@ -20,11 +20,11 @@ enum SampleLabel {
 
 /// The labels of a sample, which the closure passed to [`ProfileBuilder::sample`] fills in.
 #[derive(Clone, Debug, Default)]
-pub struct SampleExtras {
+pub struct SampleLabelsBuilder {
     labels: Vec<SampleLabel>,
 }
 
-impl SampleExtras {
+impl SampleLabelsBuilder {
     /// Adds a string label.
     pub fn label(&mut self, key: &str, value: &str) -> &mut Self {
         self.labels.push(SampleLabel::Text(key.to_owned(), value.to_owned()));
@@ -32,7 +32,7 @@ impl SampleExtras {
     }
 
     /// Adds a numeric label. The server drops such labels at ingestion, but they count towards its limits.
-    pub fn number(&mut self, key: &str, value: i64) -> &mut Self {
+    pub fn numeric_label(&mut self, key: &str, value: i64) -> &mut Self {
         self.labels.push(SampleLabel::Number(key.to_owned(), value));
         self
     }
@@ -148,7 +148,7 @@ impl ProfileBuilder {
     }
 
     /// Sets the source file of the functions that are added from now on. The default is `main.go`.
-    pub fn file(mut self, name: &str) -> Self {
+    pub fn source_file(mut self, name: &str) -> Self {
         self.file = self.string(name);
         self
     }
@@ -168,23 +168,26 @@ impl ProfileBuilder {
     }
 
     /// Adds a sample with labels, for example `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
-    pub fn sample(mut self, stack: &str, values: &[i64], extras: impl FnOnce(&mut SampleExtras)) -> Self {
-        let mut more = SampleExtras::default();
+    pub fn sample(mut self, stack: &str, values: &[i64], extras: impl FnOnce(&mut SampleLabelsBuilder)) -> Self {
+        let mut more = SampleLabelsBuilder::default();
         extras(&mut more);
         let frames: Vec<&str> = if stack.is_empty() { Vec::new() } else { stack.split(';').rev().collect() };
         let locations: Vec<u64> = frames.into_iter().map(|frame| self.location(frame)).collect();
-        let mut message = wire::packed(1, locations);
-        message.extend(wire::packed(2, values.iter().map(|v| *v as u64)));
+        let mut message = wire::packed_varints_field(1, locations);
+        message.extend(wire::packed_varints_field(2, values.iter().map(|v| *v as u64)));
         for label in more.labels {
             let label = match label {
                 SampleLabel::Text(k, v) => {
-                    [wire::int(1, self.string(&k) as i64), wire::int(2, self.string(&v) as i64)].concat()
+                    [wire::varint_field(1, self.string(&k) as i64), wire::varint_field(2, self.string(&v) as i64)]
+                        .concat()
                 }
-                SampleLabel::Number(k, v) => [wire::int(1, self.string(&k) as i64), wire::int(3, v)].concat(),
+                SampleLabel::Number(k, v) => {
+                    [wire::varint_field(1, self.string(&k) as i64), wire::varint_field(3, v)].concat()
+                }
             };
-            message.extend(wire::bytes(3, label));
+            message.extend(wire::bytes_field(3, label));
         }
-        self.sample_bytes.extend(wire::bytes(2, message));
+        self.sample_bytes.extend(wire::bytes_field(2, message));
         self
     }
 
@@ -192,7 +195,7 @@ impl ProfileBuilder {
     ///
     /// # Panics
     /// If a value is not a number.
-    pub fn folded(mut self, text: &str) -> Self {
+    pub fn folded_stacks(mut self, text: &str) -> Self {
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let columns = self.sample_types.len().max(1);
             let mut parts: Vec<&str> = line.rsplitn(columns + 1, ' ').collect();
@@ -204,45 +207,51 @@ impl ProfileBuilder {
     }
 
     /// Appends raw bytes to the encoded message. Use this to override a field, since the last occurrence wins, or to corrupt the message.
-    pub fn tail(mut self, bytes: &[u8]) -> Self {
+    pub fn append_raw_bytes(mut self, bytes: &[u8]) -> Self {
         self.tail.extend_from_slice(bytes);
         self
     }
 
     /// Adds a string that nothing refers to, for example to test language detection.
-    pub fn extra_string(mut self, text: &str) -> Self {
+    pub fn unreferenced_string(mut self, text: &str) -> Self {
         self.string(text);
         self
     }
 
     /// Encodes the message without compression.
-    pub fn plain(mut self) -> Vec<u8> {
+    pub fn encode_uncompressed(mut self) -> Vec<u8> {
         if self.mappings == 0 {
             self.push_mapping(0, 0, 0, 0, true);
         }
         let mut out = Vec::new();
         for (kind, unit) in &self.sample_types {
-            out.extend(wire::bytes(1, [wire::int(1, *kind as i64), wire::int(2, *unit as i64)].concat()));
+            out.extend(wire::bytes_field(
+                1,
+                [wire::varint_field(1, *kind as i64), wire::varint_field(2, *unit as i64)].concat(),
+            ));
         }
         out.extend_from_slice(&self.sample_bytes);
         out.extend_from_slice(&self.mapping_bytes);
         out.extend_from_slice(&self.location_bytes);
         out.extend_from_slice(&self.function_bytes);
         for text in &self.strings {
-            out.extend(wire::bytes(6, text));
+            out.extend(wire::bytes_field(6, text));
         }
         if self.time_ns != 0 {
-            out.extend(wire::int(9, self.time_ns));
+            out.extend(wire::varint_field(9, self.time_ns));
         }
         if self.duration_ns != 0 {
-            out.extend(wire::int(10, self.duration_ns));
+            out.extend(wire::varint_field(10, self.duration_ns));
         }
         if let Some((kind, unit)) = self.period_type {
-            out.extend(wire::bytes(11, [wire::int(1, kind as i64), wire::int(2, unit as i64)].concat()));
-            out.extend(wire::int(12, self.period));
+            out.extend(wire::bytes_field(
+                11,
+                [wire::varint_field(1, kind as i64), wire::varint_field(2, unit as i64)].concat(),
+            ));
+            out.extend(wire::varint_field(12, self.period));
         }
         if self.default_sample_type != 0 {
-            out.extend(wire::int(14, self.default_sample_type as i64));
+            out.extend(wire::varint_field(14, self.default_sample_type as i64));
         }
         out.extend_from_slice(&self.tail);
         out
@@ -250,7 +259,7 @@ impl ProfileBuilder {
 
     /// Encodes the message and compresses it with gzip at level 1, as most agents do.
     pub fn gzip(self) -> Vec<u8> {
-        gzip(&self.plain(), 1)
+        gzip(&self.encode_uncompressed(), 1)
     }
 
     fn string(&mut self, text: &str) -> u64 {
@@ -266,14 +275,14 @@ impl ProfileBuilder {
     fn push_mapping(&mut self, file: u64, build_id: u64, start: u64, limit: u64, has_functions: bool) {
         self.mappings += 1;
         let message = [
-            wire::int(1, self.mappings as i64),
-            wire::int(2, start as i64),
-            wire::int(3, limit as i64),
-            wire::int(5, file as i64),
-            wire::int(6, build_id as i64),
-            wire::int(7, i64::from(has_functions)),
+            wire::varint_field(1, self.mappings as i64),
+            wire::varint_field(2, start as i64),
+            wire::varint_field(3, limit as i64),
+            wire::varint_field(5, file as i64),
+            wire::varint_field(6, build_id as i64),
+            wire::varint_field(7, i64::from(has_functions)),
         ];
-        self.mapping_bytes.extend(wire::bytes(3, message.concat()));
+        self.mapping_bytes.extend(wire::bytes_field(3, message.concat()));
     }
 
     fn function(&mut self, name: &str) -> u64 {
@@ -285,8 +294,8 @@ impl ProfileBuilder {
         let id = self.functions.len() as u64 + 1;
         self.functions.insert(key, id);
         let fields = [(1, id), (2, name), (3, name), (4, self.file)];
-        let message: Vec<u8> = fields.iter().flat_map(|(n, v)| wire::int(*n, *v as i64)).collect();
-        self.function_bytes.extend(wire::bytes(5, message));
+        let message: Vec<u8> = fields.iter().flat_map(|(n, v)| wire::varint_field(*n, *v as i64)).collect();
+        self.function_bytes.extend(wire::bytes_field(5, message));
         id
     }
 
@@ -298,17 +307,20 @@ impl ProfileBuilder {
         let id = self.locations.len() as u64 + 1;
         self.locations.insert((frame.to_owned(), mapping), id);
         let (names, address) = split_address(frame);
-        let mut message = [wire::int(1, id as i64), wire::int(2, mapping as i64)].concat();
+        let mut message = [wire::varint_field(1, id as i64), wire::varint_field(2, mapping as i64)].concat();
         if address != 0 {
-            message.extend(wire::int(3, address as i64));
+            message.extend(wire::varint_field(3, address as i64));
         }
         // pprof lists the innermost function first, whereas the text starts with the outermost.
         for name in names.split(" > ").filter(|n| !n.is_empty()).collect::<Vec<_>>().into_iter().rev() {
             let (name, line) = split_line(name);
             let function = self.function(name);
-            message.extend(wire::bytes(4, [wire::int(1, function as i64), wire::int(2, line)].concat()));
+            message.extend(wire::bytes_field(
+                4,
+                [wire::varint_field(1, function as i64), wire::varint_field(2, line)].concat(),
+            ));
         }
-        self.location_bytes.extend(wire::bytes(4, message));
+        self.location_bytes.extend(wire::bytes_field(4, message));
         id
     }
 }
@@ -350,9 +362,9 @@ pub fn gunzip(bytes: &[u8]) -> Vec<u8> {
 
 /// Returns a pprof message, uncompressed, with a different time. The input may be compressed. This appends a second `time_nanos`, which
 /// overrides the first.
-pub fn at_time(pprof: &[u8], time_ns: i64) -> Vec<u8> {
+pub fn pprof_with_time(pprof: &[u8], time_ns: i64) -> Vec<u8> {
     let mut out = gunzip(pprof);
-    out.extend(wire::int(9, time_ns));
+    out.extend(wire::varint_field(9, time_ns));
     out
 }
 
@@ -370,7 +382,7 @@ mod tests {
 
     #[test]
     fn gzip_and_plain_hold_the_same() {
-        let profile = ProfileBuilder::cpu().folded("main;a 1\nmain;b 2").time_ns(5);
-        assert_eq!(gunzip(&profile.clone().gzip()), profile.plain());
+        let profile = ProfileBuilder::cpu().folded_stacks("main;a 1\nmain;b 2").time_ns(5);
+        assert_eq!(gunzip(&profile.clone().gzip()), profile.encode_uncompressed());
     }
 }

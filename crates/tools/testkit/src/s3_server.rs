@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::certificates::{Authority, CertificateFiles};
+use crate::certificates::{CertificateFiles, TestCertificateAuthority};
 use crate::{free_port, tools};
 
 /// The access key of every test server.
@@ -43,18 +43,22 @@ impl S3Server {
     ///
     /// # Errors
     /// If versitygw is installed but does not start.
-    pub fn start_with_tls(test_name: &str, folder: &Path, authority: &Authority) -> io::Result<Option<Self>> {
-        Self::start_as(test_name, folder, Some(authority.issue("s3")))
+    pub fn start_with_tls(
+        test_name: &str,
+        folder: &Path,
+        authority: &TestCertificateAuthority,
+    ) -> io::Result<Option<Self>> {
+        Self::start_as(test_name, folder, Some(authority.issue_certificate("s3")))
     }
 
     fn start_as(test_name: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
-        let Some(program) = tools::program(test_name, "versitygw", &["--version"]) else { return Ok(None) };
+        let Some(program) = tools::find_program(test_name, "versitygw", &["--version"]) else { return Ok(None) };
         std::fs::create_dir_all(folder.join("objects").join(BUCKET))?;
         for _ in 0..STARTS_MAX {
             let port = free_port();
             let mut server =
                 Self { program: program.clone(), folder: folder.to_owned(), port, tls: tls.clone(), child: None };
-            if server.launch()? {
+            if server.restart()? {
                 return Ok(Some(server));
             }
         }
@@ -66,7 +70,7 @@ impl S3Server {
     ///
     /// # Errors
     /// If the process cannot be spawned.
-    pub fn launch(&mut self) -> io::Result<bool> {
+    pub fn restart(&mut self) -> io::Result<bool> {
         let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
         let child = Command::new(&self.program)
             .args(["--access", ACCESS_KEY, "--secret", SECRET_KEY, "--quiet"])

@@ -14,16 +14,16 @@ const CONDITION: &str = "if-none-match";
 
 /// The proxy. It listens until the process exits, and handles one request per connection.
 #[derive(Debug)]
-pub struct S3WithoutCreate {
+pub struct S3ProxyWithoutConditionalCreate {
     endpoint: String,
 }
 
-impl S3WithoutCreate {
+impl S3ProxyWithoutConditionalCreate {
     /// Starts a proxy in front of `server`, which is given as `host:port`.
     ///
     /// # Errors
     /// If no port can be bound.
-    pub fn before(server: &str) -> io::Result<Self> {
+    pub fn start_in_front_of(server: &str) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let endpoint = listener.local_addr()?.to_string();
         let server = server.to_owned();

@@ -8,7 +8,7 @@ use crate::{package_dir, tools};
 
 /// A kind of object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StoreKind {
+pub enum ObjectStoreKind {
     /// MinIO, with an ordinary bucket.
     Minio,
     /// MinIO, with a bucket that keeps old versions.
@@ -23,28 +23,28 @@ pub enum StoreKind {
 
 /// A running store. Dropping it stops the store and deletes its data.
 #[derive(Debug)]
-pub struct Store {
+pub struct TestObjectStore {
     launcher: Child,
     /// The Flamelake command-line flags for connecting to the store, separated by tabs.
     flags: String,
 }
 
-impl Store {
+impl TestObjectStore {
     /// Starts an object store and waits until its bucket exists. If the store is not installed, reports the test as skipped and returns
     /// `None`.
     ///
     /// # Panics
     /// If the store is installed but does not start. Also if it is missing in CI, where a missing tool fails the test.
-    pub fn start(test_name: &str, kind: StoreKind) -> Option<Self> {
-        let python = tools::program(test_name, "python3", &["--version"])?;
+    pub fn start(test_name: &str, kind: ObjectStoreKind) -> Option<Self> {
+        let python = tools::find_program(test_name, "python3", &["--version"])?;
         let name = match kind {
-            StoreKind::Minio => "minio",
-            StoreKind::MinioVersioned => "minio-versioned",
-            StoreKind::MinioLocked => "minio-locked",
-            StoreKind::Azurite => "azurite",
-            StoreKind::GcsMock => "gcs-mock",
+            ObjectStoreKind::Minio => "minio",
+            ObjectStoreKind::MinioVersioned => "minio-versioned",
+            ObjectStoreKind::MinioLocked => "minio-locked",
+            ObjectStoreKind::Azurite => "azurite",
+            ObjectStoreKind::GcsMock => "gcs-mock",
         };
-        if !tools::has_real_clock(test_name) {
+        if !tools::has_real_clock_or_skip(test_name) {
             return None;
         }
         let library = package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
@@ -67,12 +67,12 @@ impl Store {
 
     /// Returns the server flags for connecting to the bucket, without their leading dashes. They include an endpoint
     /// and static credentials.
-    pub fn flags(&self) -> impl Iterator<Item = &str> {
+    pub fn server_flags(&self) -> impl Iterator<Item = &str> {
         self.flags.trim_end().split('\t').map(|flag| flag.trim_start_matches('-'))
     }
 }
 
-impl Drop for Store {
+impl Drop for TestObjectStore {
     fn drop(&mut self) {
         // Waiting closes the launcher's stdin, which makes it stop the store.
         let _ = self.launcher.wait();

@@ -24,7 +24,7 @@ const INSTALLED_PROGRAMS: [(&str, &str); 9] = [
 /// Finds a Python that can import `module`, or reports a skip. `scripts/lib/install-tools.sh test` must install that module.
 ///
 /// The candidates are `FLAMELAKE_PYTHON`, the Python of the tools' virtual environment (`FLAMELAKE_VENV`), and `python3`.
-pub fn python_with(test_name: &str, module: &str) -> Option<PathBuf> {
+pub fn find_python_with_module(test_name: &str, module: &str) -> Option<PathBuf> {
     let named = std::env::var_os("FLAMELAKE_PYTHON").map(PathBuf::from);
     let venv = cache("FLAMELAKE_VENV", "venv").map(|venv| venv.join("bin/python"));
     let import = format!("import {module}");
@@ -38,8 +38,8 @@ pub fn python_with(test_name: &str, module: &str) -> Option<PathBuf> {
 
 /// Finds the program `name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments `probe`.
 /// If it is not found, reports the test as skipped.
-pub fn program(test_name: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
-    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock(test_name) {
+pub fn find_program(test_name: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock_or_skip(test_name) {
         return None;
     }
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(name));
@@ -55,7 +55,7 @@ pub fn program(test_name: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
 }
 
 /// Finds libfaketime, which shifts the clock of a process that preloads it, or reports a skip.
-pub fn faketime(test_name: &str) -> Option<String> {
+pub fn find_libfaketime(test_name: &str) -> Option<String> {
     const NAME: &str = "libfaketimeMT.so.1";
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(NAME));
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);
@@ -76,7 +76,7 @@ pub fn clock_shift_s() -> i64 {
 ///
 /// Some tests cannot run with a shifted clock. Go programs and file timestamps keep the real time, and Chromium, rustc
 /// and Python's `sleep` stall or fail. A few minutes do no harm, but S3 rejects signatures that are 15 minutes off.
-pub fn has_real_clock(test_name: &str) -> bool {
+pub fn has_real_clock_or_skip(test_name: &str) -> bool {
     let is_real = clock_shift_s().abs() <= 600;
     if !is_real {
         skip(test_name, SkipKind::Machine, "the clock is shifted, and a part of the test cannot follow it");

@@ -12,14 +12,14 @@ pub fn varint(mut value: u64) -> Vec<u8> {
 }
 
 /// Encodes a varint field. A negative value is written as its two's complement, which takes ten bytes.
-pub fn int(field_number: u32, value: i64) -> Vec<u8> {
+pub fn varint_field(field_number: u32, value: i64) -> Vec<u8> {
     let mut out = varint(u64::from(field_number) << 3);
     out.extend(varint(value as u64));
     out
 }
 
 /// Encodes a length-delimited field: a string, bytes or a message.
-pub fn bytes(field_number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
+pub fn bytes_field(field_number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
     let mut out = varint(u64::from(field_number) << 3 | 2);
     out.extend(varint(value.as_ref().len() as u64));
     out.extend_from_slice(value.as_ref());
@@ -27,6 +27,6 @@ pub fn bytes(field_number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
 }
 
 /// Encodes a packed repeated field of varints.
-pub fn packed(field_number: u32, values: impl IntoIterator<Item = u64>) -> Vec<u8> {
-    bytes(field_number, values.into_iter().flat_map(varint).collect::<Vec<_>>())
+pub fn packed_varints_field(field_number: u32, values: impl IntoIterator<Item = u64>) -> Vec<u8> {
+    bytes_field(field_number, values.into_iter().flat_map(varint).collect::<Vec<_>>())
 }

@@ -9,13 +9,17 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 
 /// Returns the root of the workspace. It is looked up at run time, because several checkouts can share a build folder.
-pub fn root() -> PathBuf {
+pub fn workspace_root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| ".".into(), PathBuf::from).join("../../..")
 }
 
-/// Returns the paths of the tracked files, relative to [`root`]. Fails if git is not installed or the folder is not a checkout.
+/// Returns the paths of the tracked files, relative to [`workspace_root`]. Fails if git is not installed or the folder is not a checkout.
 pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
-    let output = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output().context("cannot run git")?;
+    let output = Command::new("git")
+        .args(["ls-files", "-z"])
+        .current_dir(workspace_root())
+        .output()
+        .context("cannot run git")?;
     ensure!(output.status.success(), "`git ls-files` failed: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
     // Git still lists a deleted file until the deletion is staged.
@@ -23,7 +27,7 @@ pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
         .split('\0')
         .filter(|path| !path.is_empty())
         .map(PathBuf::from)
-        .filter(|path| root().join(path).is_file())
+        .filter(|path| workspace_root().join(path).is_file())
         .collect())
 }
 
@@ -33,27 +37,27 @@ pub fn rust_files() -> anyhow::Result<Vec<(PathBuf, String)>> {
     tracked_files()?
         .into_iter()
         .filter(rust)
-        .map(|path| Ok((path.clone(), std::fs::read_to_string(root().join(&path))?)))
+        .map(|path| Ok((path.clone(), std::fs::read_to_string(workspace_root().join(&path))?)))
         .collect()
 }
 
 /// A crate of the workspace and its dependencies within the workspace. Names omit the prefix `flamelake-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Crate {
+pub struct WorkspaceCrate {
     /// The short name, such as `ingester`.
     pub name: String,
-    /// The folder of the crate, relative to [`root`].
+    /// The folder of the crate, relative to [`workspace_root`].
     pub folder: PathBuf,
     /// The sorted names of its dependencies, without dev-dependencies.
     pub dependencies: Vec<String>,
 }
 
 /// Lists the crates of the workspace with `cargo metadata`.
-pub fn crates() -> anyhow::Result<Vec<Crate>> {
+pub fn list_workspace_crates() -> anyhow::Result<Vec<WorkspaceCrate>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
-        .current_dir(root())
+        .current_dir(workspace_root())
         .output()
         .context("cannot run `cargo metadata`")?;
     ensure!(output.status.success(), "`cargo metadata` failed: {}", String::from_utf8_lossy(&output.stderr));
@@ -83,7 +87,7 @@ struct Dependency {
 }
 
 impl Package {
-    fn into_crate(self, root: &Path) -> Crate {
+    fn into_crate(self, root: &Path) -> WorkspaceCrate {
         let folder = self.manifest_path.parent().and_then(|folder| folder.strip_prefix(root).ok()).unwrap_or(root);
         let folder = folder.to_owned();
         let ours = self
@@ -93,7 +97,7 @@ impl Package {
         let mut dependencies: Vec<String> = ours.map(|dependency| short(&dependency.name)).collect();
         dependencies.sort();
         dependencies.dedup();
-        Crate { name: short(&self.name), folder, dependencies }
+        WorkspaceCrate { name: short(&self.name), folder, dependencies }
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
 //! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
-//! a significant change. The result is a pure function of the [`Observations`] of both sides and of their [`Table`].
+//! a significant change. The result is a pure function of the [`ComparedProfileTotals`] of both sides and of their [`ComparisonTable`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
@@ -28,29 +28,29 @@ use flamelake_model::function_series::FunctionValue;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{ComparisonSetup, Observations, ProcessCost};
-pub use self::outcome::{GateFailure, GateOutcome};
+pub use self::observations::{ComparedProfileTotals, ComparisonSetup, ProcessCost};
+pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
 pub use self::result::{
     Ceiling, Change, Comparison, Doubt, Excused, FunctionShares, Grown, ReleaseJudgement, SameWork, Side, Suspicion,
     UntestedFunction, WorkChange,
 };
 use self::review::{Review, is_release, prepare_contrast};
 use self::summary::WORK_NOTED;
+pub use self::table::{ComparisonRowKind, ComparisonTable, TIME_SLICES_MAX};
 use self::table::{OWN, TOTAL, position};
-pub use self::table::{Row, SLICES_MAX, Table};
 use self::totals::compare_totals;
 use self::work::{Estimate, Work, WorkEvidence};
 use self::work_change::state_work;
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::judge::call_paths::intersect;
 use crate::judge::contrast::Contrast;
 pub use crate::judge::explanation::Explanation;
 use crate::judge::noise::Variance;
 pub use crate::judge::objection::Objection;
-pub use crate::judge::own_code::OwnCode;
+pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::RuntimeWork;
 use crate::judge::significance::TestResult;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 pub use crate::percent::format_change;
 use crate::percent::{format_percent, sign};
 use crate::reading::{Measure, Note};
@@ -101,15 +101,15 @@ impl Default for CompareOptions {
 
 /// Compares the profiles before a change (the baseline, `sides[0]`) with those after it (the candidate, `sides[1]`).
 pub fn compare(
-    sides: [&Observations; 2],
-    table: &Table,
+    sides: [&ComparedProfileTotals; 2],
+    table: &ComparisonTable,
     setup: &ComparisonSetup,
     options: &CompareOptions,
 ) -> Comparison {
     let CompareOptions { by, confidence, limit, same_load, change_min, .. } = *options;
     let mut found = Comparison { by, confidence, ..compare_totals(sides, setup, same_load) };
     let data = DataShape::of(sides, table, &found);
-    let subject = setup.cost.unwrap_or(Subject::Cpu);
+    let subject = setup.cost.unwrap_or(MeasuredResource::Cpu);
     let contrast = (!data.is_state).then(|| prepare_contrast(table, &found, subject, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
     let total_noise = same_load.then(|| measure_total(sides, table));
@@ -143,8 +143,8 @@ pub fn compare(
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     found.doubt = contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| Doubt {
         function: function.to_owned(),
-        growth: growth.excess() / work.kinds[0].growth / table.totals[0],
-        relative: growth.excess() / growth.expected,
+        growth: growth.additional_cost() / work.kinds[0].growth / table.totals[0],
+        relative: growth.additional_cost() / growth.expected,
     });
 
     if let Some(total_change) = found.total_change {
@@ -173,7 +173,7 @@ struct DataShape {
 }
 
 impl DataShape {
-    fn of(sides: [&Observations; 2], table: &Table, found: &Comparison) -> Self {
+    fn of(sides: [&ComparedProfileTotals; 2], table: &ComparisonTable, found: &Comparison) -> Self {
         let is_state = found.baseline.reading.measure == Measure::Average;
         let is_testable = explain_too_few(sides, table, found.same_load).is_none();
         let are_runs = sides.iter().all(|side| side.has_runs());
@@ -188,7 +188,7 @@ fn total_ratio(found: &Comparison) -> f64 {
 }
 
 fn estimate_work<'a>(
-    table: &'a Table,
+    table: &'a ComparisonTable,
     setup: &ComparisonSetup,
     found: &Comparison,
     data: DataShape,
@@ -216,7 +216,7 @@ fn estimate_work<'a>(
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
-    let is_long = |side: usize| table.positions_of(Row::Slice(side)).count() >= 2 * PROFILES_MIN;
+    let is_long = |side: usize| table.positions_of(ComparisonRowKind::Slice(side)).count() >= 2 * PROFILES_MIN;
     work.skips_warm_up = data.has_history && setup.has_two_selections && is_long(0) && is_long(1);
     work
 }
@@ -281,12 +281,12 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         );
         found.notes.push(Note::new("mix_changed", text));
     }
-    if found.is_as_measured() {
+    if found.is_uncorrected_for_traffic() {
         let text =
             "Costs are compared as they were measured. If both sides did the same work, compare for the same load.";
         found.notes.push(Note::new("work_uncertain", text));
     }
-    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, Row::Process(_)));
+    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowKind::Process(_)));
     if noise.process_weight > 0.0 && !has_peers && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
         found.notes.push(Note::new("single_processes", text));
@@ -369,7 +369,7 @@ impl RowWriter<'_> {
     }
 
     fn to_same_work(&self, estimate: Estimate) -> SameWork {
-        let format = |fraction: f64| format_reading(fraction.abs() * self.whole, &self.unit);
+        let format = |fraction: f64| format_rate_or_amount(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
         SameWork {
             change,

@@ -20,7 +20,7 @@ pub struct Cost {
 
 impl Cost {
     /// Creates the cost of samples whose profiles all have the weight `weight`.
-    pub fn weighted(sum: i64, weight: f64) -> Self {
+    pub fn from_sum_and_weight(sum: i64, weight: f64) -> Self {
         Self { sum, value: sum as f64 * weight }
     }
 
@@ -53,21 +53,24 @@ impl Sum for Cost {
 
 /// The self cost of a function, and its cost including callees.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Costs {
+pub struct SelfAndTotalCost {
     /// The cost of the stacks that end in the function.
     pub own: Cost,
     /// The cost of the stacks that contain the function.
     pub total: Cost,
 }
 
-impl Costs {
+impl SelfAndTotalCost {
     /// Creates the costs of a function in profiles that all have the weight `weight`.
     pub fn from_point(point: &FunctionPoint, weight: f64) -> Self {
-        Self { own: Cost::weighted(point.self_value, weight), total: Cost::weighted(point.total, weight) }
+        Self {
+            own: Cost::from_sum_and_weight(point.self_value, weight),
+            total: Cost::from_sum_and_weight(point.total, weight),
+        }
     }
 }
 
-impl AddAssign for Costs {
+impl AddAssign for SelfAndTotalCost {
     fn add_assign(&mut self, other: Self) {
         self.own += other.own;
         self.total += other.total;

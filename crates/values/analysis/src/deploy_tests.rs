@@ -11,12 +11,14 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    CompareOptions, Comparison, ComparisonSetup, Observations, ProcessCost, Row, SLICES_MAX, Table, compare,
+    CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable,
+    ProcessCost, TIME_SLICES_MAX, compare,
 };
 use crate::reading::{Measure, Reading};
 use crate::recorded_runs::{RecordedRun, read_recording};
 use crate::watch::{
-    CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, Regression, RegressionSearch, Subject, TimeSpan,
+    MeasuredResource, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression, RegressionSearch,
+    ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -111,28 +113,32 @@ impl Deploy {
         let setup = ComparisonSetup {
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
-            cost: Some(Subject::Cpu),
+            cost: Some(MeasuredResource::Cpu),
             history_seconds: Some(0.0),
             other_comparisons: 0,
         };
         let selected = parts.each_ref().map(|part| self.select(part));
         let trees = selected.each_ref().map(|profiles| vec![(self.merge(profiles).into(), 1.0)]);
-        let mut table = Table::new(&trees, setup.usual_sample());
+        let mut table = ComparisonTable::new(&trees, setup.typical_value_per_sample());
         for (side, profiles) in selected.iter().enumerate() {
             let mut by_time = profiles.clone();
             by_time.sort_by_key(|profile| profile.at_ms);
-            for slice in by_time.chunks(2 * (profiles.len() / 2).div_ceil(SLICES_MAX)) {
-                table.add(Row::Slice(side), &[self.merge(slice).into()], slice.len() as i64 * self.profile_ms());
+            for slice in by_time.chunks(2 * (profiles.len() / 2).div_ceil(TIME_SLICES_MAX)) {
+                table.add_row(
+                    ComparisonRowKind::Slice(side),
+                    &[self.merge(slice).into()],
+                    slice.len() as i64 * self.profile_ms(),
+                );
             }
             for pod in profiles.chunk_by(|left, right| left.labels == right.labels) {
-                table.add(Row::Process(side), &[self.merge(pod).into()], 0);
+                table.add_row(ComparisonRowKind::Process(side), &[self.merge(pod).into()], 0);
             }
         }
         let sides = [0, 1].map(|side| self.observe(side, &selected[side]));
         compare(sides.each_ref(), &table, &setup, &CompareOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> Observations {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparedProfileTotals {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
@@ -153,24 +159,31 @@ impl Deploy {
             together: sum / 1e9 / seconds,
             ..Reading::default()
         };
-        Observations { reading: Some(reading), processes, ..Observations::default() }
+        ComparedProfileTotals { reading: Some(reading), processes, ..ComparedProfileTotals::default() }
     }
 
-    fn to_point(&self, cell: &[RecordedProfile]) -> CellPoint {
+    fn to_point(&self, cell: &[RecordedProfile]) -> ProcessUsagePoint {
         let span = TimeSpan::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
         let sum: f64 = cell.iter().map(|profile| self.sum(profile)).sum();
-        CellPoint { span, pushes: cell.len() as u64, value: self.weight * sum * 1000.0 / span.length_ms() as f64 }
+        ProcessUsagePoint {
+            span,
+            pushes: cell.len() as u64,
+            value: self.weight * sum * 1000.0 / span.length_ms() as f64,
+        }
     }
 
     fn watch(&self) -> Vec<Regression> {
         let to_process = |own: &[RecordedProfile]| {
-            let cells = own.chunk_by(|left, right| left.at_ms / CELL_MS == right.at_ms / CELL_MS);
-            FleetProcess { labels: own[0].labels.clone(), points: cells.map(|cell| self.to_point(cell)).collect() }
+            let cells = own.chunk_by(|left, right| left.at_ms / USAGE_INTERVAL_MS == right.at_ms / USAGE_INTERVAL_MS);
+            ProcessUsageHistory {
+                labels: own[0].labels.clone(),
+                points: cells.map(|cell| self.to_point(cell)).collect(),
+            }
         };
         let processes = self.profiles.chunk_by(|left, right| left.labels == right.labels).map(to_process).collect();
-        let fleet = Fleet::new(Selector::all(), processes, &["version".to_owned()]);
+        let fleet = ServiceProcesses::new(Selector::all(), processes, &["version".to_owned()]);
         let mut search = RegressionSearch {
-            subject: Subject::Cpu,
+            subject: MeasuredResource::Cpu,
             span: fleet.span().unwrap(),
             due: vec![("2".to_owned(), String::new())],
             may_wait: false,
@@ -192,7 +205,7 @@ fn under_a_constant_load_the_stated_work_includes_zero() {
     let mut wrong = Vec::new();
     for fault in ["none", "regexp", "buffer", "append"] {
         for minutes in 1..=MINUTES {
-            for seed in 0..flamelake_testkit::rounds(4, 20) {
+            for seed in 0..flamelake_testkit::iteration_count(4, 20) {
                 let baseline_minutes = if seed % 2 == 0 { MINUTES } else { minutes };
                 let found = Deploy::cut(fault, [baseline_minutes, minutes], 1, seed).compare_versions();
                 let Some(work) = found.work else { continue };
@@ -215,7 +228,7 @@ fn the_comparison_of_a_findings_evidence_names_its_function() {
         // Stretched profiles give the watch a whole hour, for which its thresholds are lower. The weight makes all
         // faults large enough to be reported.
         for (minutes, stretch, weight) in (1..=MINUTES).flat_map(|it| [(it, 1, 1.0), (it, 8, 1.0), (it, 8, 10.0)]) {
-            for seed in 0..flamelake_testkit::rounds(1, 8) {
+            for seed in 0..flamelake_testkit::iteration_count(1, 8) {
                 let deploy = Deploy { weight, ..Deploy::cut(fault, [MINUTES, minutes], stretch, seed) };
                 for finding in deploy.watch() {
                     let summary = deploy.compare(&finding.sides).summary;
@@ -238,7 +251,7 @@ fn own_code_is_named_and_the_library_explains_it() {
         let deploy = Deploy { weight: 10.0, ..Deploy::cut(fault, [MINUTES; 2], 8, 0) };
         let findings = deploy.watch();
         let [finding] = &findings[..] else { panic!("{fault} must have one finding: {findings:?}") };
-        let (_, text) = finding.describe(Subject::Cpu, 0.0);
+        let (_, text) = finding.describe(MeasuredResource::Cpu, 0.0);
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
             finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),

@@ -3,18 +3,20 @@
 /// Returns the names that `text` may refer to, in their given order. The first of these rules that matches anything decides:
 ///
 /// 1. The name equals the text.
-/// 2. The name ends with the text, as defined by [`ends_with_part`].
+/// 2. The name ends with the text, as defined by [`ends_with_name_segment`].
 /// 3. The name contains the text, ignoring case.
-pub fn best_matches<'a>(names: &[&'a str], text: &str) -> Vec<&'a str> {
+pub fn find_best_matching_names<'a>(names: &[&'a str], text: &str) -> Vec<&'a str> {
     let lower = text.to_lowercase();
     let rules: [&dyn Fn(&str) -> bool; 3] =
-        [&|name| name == text, &|name| ends_with_part(name, text), &|name| name.to_lowercase().contains(&lower)];
+        [&|name| name == text, &|name| ends_with_name_segment(name, text), &|name| {
+            name.to_lowercase().contains(&lower)
+        }];
     let mut matches = rules.into_iter().map(|rule| names.iter().copied().filter(|name| rule(name)).collect::<Vec<_>>());
     matches.find(|names| !names.is_empty()).unwrap_or_default()
 }
 
 /// Whether a qualified name ends with `part` after a separator: `Marshal` matches `json.Marshal`, but not `json.reMarshal`.
-pub fn ends_with_part(name: &str, part: &str) -> bool {
+pub fn ends_with_name_segment(name: &str, part: &str) -> bool {
     name.strip_suffix(part).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()))
 }
 
@@ -31,7 +33,7 @@ mod tests {
             ("marsh", &["json.Marshal", "reMarshalled", "xml.Marshal"]),
             ("nothing", &[]),
         ] {
-            assert_eq!(best_matches(&names, text), expected, "{text}");
+            assert_eq!(find_best_matching_names(&names, text), expected, "{text}");
         }
     }
 }

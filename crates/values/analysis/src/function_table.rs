@@ -4,11 +4,11 @@ mod lines;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionValue};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionValue};
 use flamelake_model::function_sums::FunctionSums;
 use flamelake_model::package::package_of;
 
-use crate::cost::{Cost, Costs};
+use crate::cost::{Cost, SelfAndTotalCost};
 use crate::reading::Reading;
 use crate::report::{BinaryRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
@@ -20,7 +20,7 @@ const BINARIES_MAX: usize = 20;
 #[derive(Debug, Default)]
 pub struct FunctionTable {
     /// The costs by function name. The map is sorted, so that floating-point sums are always added in the same order and round alike.
-    costs: BTreeMap<String, Costs>,
+    costs: BTreeMap<String, SelfAndTotalCost>,
     own: Cost,
 }
 
@@ -36,10 +36,12 @@ pub struct Ranking<T> {
 impl FunctionTable {
     /// Adds the functions of some profiles, which all have the weight `weight`.
     pub fn add(&mut self, part: &FunctionSums, weight: f64) {
-        let weigh =
-            |[own, total]: [i64; 2]| Costs { own: Cost::weighted(own, weight), total: Cost::weighted(total, weight) };
+        let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
+            own: Cost::from_sum_and_weight(own, weight),
+            total: Cost::from_sum_and_weight(total, weight),
+        };
         let rows = part.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += Cost::weighted(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), weight);
+        self.own += Cost::from_sum_and_weight(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), weight);
         // The rows are sorted, so an empty table can be built from them in bulk, without a look-up per row.
         if self.costs.is_empty() {
             self.costs = rows.collect();
@@ -54,7 +56,7 @@ impl FunctionTable {
     }
 
     /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
-    pub fn own_cost(&self) -> Cost {
+    pub fn sum_self_costs(&self) -> Cost {
         self.own
     }
 
@@ -66,19 +68,20 @@ impl FunctionTable {
 
     /// Ranks the matching functions by the cost that `by` selects. Ties are broken by the other cost, then by name. The
     /// rows' counts of services are left at 0; see [`count_services`].
-    pub fn functions(
+    pub fn rank_functions(
         &self,
-        which: &FunctionMatch,
+        which: &FunctionSelector,
         by: FunctionValue,
         limit: usize,
         total: &Reading,
     ) -> Ranking<FunctionRow> {
-        let mut ranked: Vec<(&String, &Costs)> = self.costs.iter().filter(|(name, _)| which.matches(name)).collect();
-        let key = |costs: &Costs| match by {
+        let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
+            self.costs.iter().filter(|(name, _)| which.matches(name)).collect();
+        let key = |costs: &SelfAndTotalCost| match by {
             FunctionValue::Own => (costs.own.value, costs.total.value),
             FunctionValue::Total => (costs.total.value, costs.own.value),
         };
-        let order = |(name, one): &(&String, &Costs), (other_name, other): &(&String, &Costs)| {
+        let order = |(name, one): &(&String, &SelfAndTotalCost), (other_name, other): &(&String, &SelfAndTotalCost)| {
             let one = key(one);
             let other = key(other);
             other.0.total_cmp(&one.0).then(other.1.total_cmp(&one.1)).then_with(|| name.cmp(other_name))
@@ -89,7 +92,7 @@ impl FunctionTable {
             ranked.truncate(limit);
         }
         ranked.sort_unstable_by(order);
-        let row = |(name, costs): &(&String, &Costs)| FunctionRow {
+        let row = |(name, costs): &(&String, &SelfAndTotalCost)| FunctionRow {
             function: (*name).clone(),
             own: costs.own.to_amount(total),
             total: costs.total.to_amount(total),
@@ -100,7 +103,7 @@ impl FunctionTable {
 
     /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`count_services`]
     /// fills it.
-    pub fn packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
+    pub fn rank_packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
         let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
@@ -117,7 +120,7 @@ impl FunctionTable {
 
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
     /// `shop!0x1a2b`.
-    pub fn unnamed_binaries(&self, total: &Reading) -> Vec<BinaryRow> {
+    pub fn rank_binaries_without_symbols(&self, total: &Reading) -> Vec<BinaryRow> {
         let mut binaries: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
@@ -137,12 +140,12 @@ impl FunctionTable {
     }
 
     /// Lists the functions whose costs make up these packages.
-    pub fn functions_of(&self, packages: &[PackageRow]) -> BTreeSet<String> {
+    pub fn list_functions_in_packages(&self, packages: &[PackageRow]) -> BTreeSet<String> {
         let listed: HashSet<&str> = packages.iter().map(|row| row.package.as_str()).collect();
         self.with_own_cost().map(|(name, _)| name).filter(|name| listed.contains(package_of(name))).cloned().collect()
     }
 
-    fn with_own_cost(&self) -> impl Iterator<Item = (&String, &Costs)> {
+    fn with_own_cost(&self) -> impl Iterator<Item = (&String, &SelfAndTotalCost)> {
         self.costs.iter().filter(|(_, costs)| !costs.own.is_zero())
     }
 }
@@ -199,8 +202,8 @@ mod tests {
         let total = cores(2.0);
         table.add(&sums(&shop), 1.0 / 30.0);
         table.add(&sums(&bank), 0.1);
-        let mut functions = table.functions(&FunctionMatch::All, FunctionValue::Own, 3, &total);
-        let mut packages = table.packages(9, &total);
+        let mut functions = table.rank_functions(&FunctionSelector::All, FunctionValue::Own, 3, &total);
+        let mut packages = table.rank_packages(9, &total);
         for service in [shop, bank] {
             count_services(&service, &mut functions.rows, &mut packages.rows);
         }
@@ -211,9 +214,12 @@ mod tests {
         let lines: Vec<String> =
             packages.rows.iter().map(|row| format!("{} {} {}", row.package, row.own.text, row.services)).collect();
         assert_eq!(lines, ["json 1.00 cores 1", "main 0.800 cores 1", "(no package) 0.200 cores 1"]);
-        assert_eq!(Vec::from_iter(table.functions_of(&packages.rows[..1])), ["json.Decode", "json.Encode"]);
-        let named = FunctionMatch::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
-        let by_total = table.functions(&named, FunctionValue::Total, 1, &total);
+        assert_eq!(
+            Vec::from_iter(table.list_functions_in_packages(&packages.rows[..1])),
+            ["json.Decode", "json.Encode"]
+        );
+        let named = FunctionSelector::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
+        let by_total = table.rank_functions(&named, FunctionValue::Total, 1, &total);
         assert_eq!((by_total.rows[0].function.as_str(), by_total.found), ("json.Encode", 2));
     }
 }

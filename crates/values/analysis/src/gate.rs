@@ -17,17 +17,18 @@ use flamelake_model::tree::Tree;
 use serde::Serialize;
 
 use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
-pub use self::go_frames::match_tested_modules;
-use crate::amount::format_reading;
+pub use self::go_frames::list_benchmarked_module_patterns;
+use crate::amount::format_rate_or_amount;
 use crate::compare::{
-    CompareOptions, Comparison, ComparisonSetup, GateOutcome, Observations, OwnCode, ProcessCost, Row, Table, compare,
+    ApplicationFunctions, CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup,
+    ComparisonTable, ProcessCost, SlowdownCheckOutcome, compare,
 };
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 use crate::reading::{Measure, Reading};
 
 /// One run of a benchmark: the profile that was read from one file.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct BenchmarkRun {
     /// The path of the file below the folder of its build, with forward slashes. Empty if the build is a single file.
     pub path: String,
     /// All stacks of the profile.
@@ -38,7 +39,7 @@ pub struct Run {
 
 /// The settings of a CI check of two builds: what the benchmark profiles measure, and how much growth is allowed.
 #[derive(Clone, Debug, Default)]
-pub struct GateSetup {
+pub struct BenchmarkCheckSetup {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// The ID of the profile type.
@@ -48,13 +49,13 @@ pub struct GateSetup {
     /// The check fails if a benchmark's cost grows by more than this fraction of its cost in the old build.
     pub bound: f64,
     /// The functions of the new build that the program's authors wrote, as opposed to libraries and the runtime.
-    pub own_code: OwnCode,
+    pub own_code: ApplicationFunctions,
 }
 
 /// The result of a CI check that compares the benchmarks of two builds. In JSON, it also has the fields of the first benchmark's
 /// comparison.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct GateReport {
+pub struct BenchmarkCheckReport {
     /// The check fails if a benchmark's cost grows by more than this fraction of its cost in the old build.
     pub bound: f64,
     /// The benchmarks that both builds have, worst outcome first. The outcome of the first is that of the whole check.
@@ -64,7 +65,7 @@ pub struct GateReport {
     /// The benchmarks that only the old build has.
     pub removed: Vec<String>,
     /// The files and benchmarks that were not judged.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedBenchmark>,
     /// The number of files that count as runs, for the old and the new build.
     pub files: [usize; 2],
 }
@@ -84,7 +85,7 @@ pub struct BenchmarkReport {
 
 /// A file or a benchmark that was not judged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Skipped {
+pub struct SkippedBenchmark {
     /// The path of the file, or the name of the benchmark.
     pub name: String,
     /// Why the file or benchmark was not judged.
@@ -92,22 +93,25 @@ pub struct Skipped {
 }
 
 /// Judges the runs of the old and of the new build.
-pub fn judge_builds(mut builds: [Vec<Run>; 2], setup: &GateSetup) -> GateReport {
+pub fn compare_benchmark_runs(mut builds: [Vec<BenchmarkRun>; 2], setup: &BenchmarkCheckSetup) -> BenchmarkCheckReport {
     let skipped = drop_stray_files(&mut builds);
     let files = builds.each_ref().map(Vec::len);
-    let mut report = GateReport { bound: setup.bound, skipped, files, ..GateReport::default() };
-    let subject = Subject::from_profile_type(&setup.profile_type).filter(|subject| Subject::COSTS.contains(subject));
+    let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
+    let subject = MeasuredResource::from_profile_type(&setup.profile_type)
+        .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
     let mut comparison_setup =
         ComparisonSetup { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
 
-    let all = sort_into_benchmarks(builds, comparison_setup.usual_sample());
+    let all = sort_into_benchmarks(builds, comparison_setup.typical_value_per_sample());
     let common = report.keep_comparable(all);
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for benchmark in common {
         let comparison = compare_runs(&benchmark, setup, &comparison_setup);
-        let outcome = comparison.decide(setup.bound);
+        let outcome = comparison.check_growth_limit(setup.bound);
         let function = match outcome {
-            GateOutcome::Slower(failure) => failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function)),
+            SlowdownCheckOutcome::Slower(failure) => {
+                failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function))
+            }
             _ => None,
         };
         let function = function.unwrap_or_default().to_owned();
@@ -118,14 +122,14 @@ pub fn judge_builds(mut builds: [Vec<Run>; 2], setup: &GateSetup) -> GateReport 
     report
 }
 
-impl GateReport {
+impl BenchmarkCheckReport {
     /// Returns the benchmarks that can be compared, and lists the others in the report.
     fn keep_comparable(&mut self, all: Vec<Benchmark>) -> Vec<Benchmark> {
         let count_runs = |benchmark: &Benchmark| benchmark.runs[0].len().min(benchmark.runs[1].len());
         let has_repeated_runs = all.iter().any(|benchmark| count_runs(benchmark) > 1);
         let mut comparable = Vec::new();
         for benchmark in all {
-            let has_cost = |runs: &Vec<Run>| runs.iter().any(|run| run.filtered.total() > 0);
+            let has_cost = |runs: &Vec<BenchmarkRun>| runs.iter().any(|run| run.filtered.total() > 0);
             let reason = match &benchmark.runs {
                 [old, _] if old.is_empty() => {
                     self.added.push(benchmark.name);
@@ -144,14 +148,14 @@ impl GateReport {
                     continue;
                 }
             };
-            self.skipped.push(Skipped { name: benchmark.name, reason });
+            self.skipped.push(SkippedBenchmark { name: benchmark.name, reason });
         }
         comparable
     }
 
     /// Returns the comparison of the benchmark with the worst outcome, which decides the whole check. `None` if the builds have no
     /// benchmark in common.
-    pub fn find_deciding(&self) -> Option<&Comparison> {
+    pub fn find_worst_comparison(&self) -> Option<&Comparison> {
         self.benchmarks.first().map(|benchmark| &benchmark.comparison)
     }
 }
@@ -160,9 +164,9 @@ impl GateReport {
 /// first, and then those that grew most.
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
-        let outcome = match benchmark.comparison.decide(bound) {
-            GateOutcome::Slower(_) => 0,
-            GateOutcome::NotSlower(_) => 2,
+        let outcome = match benchmark.comparison.check_growth_limit(bound) {
+            SlowdownCheckOutcome::Slower(_) => 0,
+            SlowdownCheckOutcome::NotSlower(_) => 2,
             _ => 1,
         };
         (outcome, benchmark.name.ends_with(go_frames::OUTSIDE), benchmark.function.is_empty())
@@ -171,16 +175,17 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
     rank(left).cmp(&rank(right)).then(growth(right).total_cmp(&growth(left)))
 }
 
-fn compare_runs(benchmark: &Benchmark, setup: &GateSetup, comparison_setup: &ComparisonSetup) -> Comparison {
-    let merge = |runs: &Vec<Run>| {
+fn compare_runs(benchmark: &Benchmark, setup: &BenchmarkCheckSetup, comparison_setup: &ComparisonSetup) -> Comparison {
+    let merge = |runs: &Vec<BenchmarkRun>| {
         let mut all = Tree::new();
         runs.iter().for_each(|run| all.merge(&run.filtered));
         vec![(all.into(), 1.0)]
     };
-    let mut table = Table::new(&benchmark.runs.each_ref().map(merge), comparison_setup.usual_sample());
-    table.set_own_code(setup.own_code.clone());
+    let mut table =
+        ComparisonTable::new(&benchmark.runs.each_ref().map(merge), comparison_setup.typical_value_per_sample());
+    table.set_application_functions(setup.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
-        runs.iter().for_each(|run| table.add(Row::Slice(side), &[run.filtered.clone().into()], 1));
+        runs.iter().for_each(|run| table.add_row(ComparisonRowKind::Slice(side), &[run.filtered.clone().into()], 1));
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
     let options = CompareOptions { same_load: true, ..CompareOptions::default() };
@@ -188,8 +193,8 @@ fn compare_runs(benchmark: &Benchmark, setup: &GateSetup, comparison_setup: &Com
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[Run], setup: &GateSetup) -> Observations {
-    let to_process = |(number, run): (usize, &Run)| {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSetup) -> ComparedProfileTotals {
+    let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
     };
@@ -205,13 +210,18 @@ fn observe_runs(side: usize, runs: &[Run], setup: &GateSetup) -> Observations {
         measure: if setup.is_state { Measure::Average } else { Measure::Sum },
         value,
         value_unit: setup.unit.clone(),
-        text: format_reading(value, &setup.unit),
+        text: format_rate_or_amount(value, &setup.unit),
         per_process: mean,
         together: value,
         ..Reading::default()
     };
     let name = ["baseline", "candidate"][side].to_owned();
-    Observations { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
+    ComparedProfileTotals {
+        name,
+        reading: Some(reading),
+        processes,
+        filtered_out: (1.0 - sum / unfiltered_sum).max(0.0),
+    }
 }
 
 #[cfg(test)]

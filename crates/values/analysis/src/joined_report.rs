@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_model::function_series::FunctionValue;
 
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::reading::{Measure, Note, Reading, coverage_note};
 use crate::report::{Amount, CallRow, FunctionRow, GroupRow, LineRow, Place, Report};
 
@@ -117,7 +117,7 @@ fn join_readings(
     };
     joined.first_ms = parts.first().map_or(0, |(part, _)| part.first_ms);
     joined.last_ms = parts.last().map_or(0, |(part, _)| part.last_ms);
-    Reading { text: format_reading(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
+    Reading { text: format_rate_or_amount(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
 }
 
 /// Joins the time series of several partial reports, point by point. A timestamp occurs in several reports only if the interval between

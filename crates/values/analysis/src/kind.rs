@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::type_name::{is_full_id, is_state, short_name};
+use crate::type_name::{is_full_profile_type_id, is_snapshot_type, short_profile_type_name};
 
 /// A well-known kind of measurement, such as CPU time, that different agents store under different profile types.
 #[derive(Debug)]
@@ -132,7 +132,7 @@ impl Known {
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)
-            .filter(|_| fits && is_state(id) == is_state(self.usual))
+            .filter(|_| fits && is_snapshot_type(id) == is_snapshot_type(self.usual))
     }
 
     fn has_relative(&self, id: &str) -> bool {
@@ -158,15 +158,15 @@ impl<'a> Measurement<'a> {
 
 /// A kind of measurement, and the stored types that hold it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kind {
-    /// The name that [`resolve_kind`] resolves to these types.
+pub struct MeasurementKind {
+    /// The name that [`resolve_profile_types`] resolves to these types.
     pub name: String,
     /// The type IDs, never empty.
     pub types: Vec<String>,
 }
 
 /// Sorts type IDs into kinds, the most common kinds first.
-pub fn list_kinds(types: &[String]) -> Vec<Kind> {
+pub fn group_types_by_measurement(types: &[String]) -> Vec<MeasurementKind> {
     let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
     for id in types {
         kinds.entry(Measurement::of(id)).or_default().push(id.clone());
@@ -174,20 +174,20 @@ pub fn list_kinds(types: &[String]) -> Vec<Kind> {
     let name = |measurement: Measurement<'_>, ids: &[String]| match measurement {
         Measurement::Known(at) => KNOWN[at].names[0].to_owned(),
         Measurement::Other(parts) => {
-            let short = short_name(&ids[0]);
-            let is_unique = types.iter().all(|id| short_name(id) != short || ids.contains(id));
+            let short = short_profile_type_name(&ids[0]);
+            let is_unique = types.iter().all(|id| short_profile_type_name(id) != short || ids.contains(id));
             if is_unique { short } else { parts.join(":") }
         }
     };
-    kinds.into_iter().map(|(measurement, types)| Kind { name: name(measurement, &types), types }).collect()
+    kinds.into_iter().map(|(measurement, types)| MeasurementKind { name: name(measurement, &types), types }).collect()
 }
 
 /// Returns the stored types that a name refers to. They all hold the same measurement, and the list is empty if nothing matches.
 ///
 /// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU or wall time. If the name
 /// fits several kinds, the error lists them.
-pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kind>> {
-    if is_full_id(name) {
+pub fn resolve_profile_types(name: &str, types: &[String]) -> Result<Vec<String>, Vec<MeasurementKind>> {
+    if is_full_profile_type_id(name) {
         return Ok(vec![name.to_owned()]);
     }
     let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { types.iter().filter(|id| rule(id)).cloned().collect() };
@@ -196,7 +196,7 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
     let start = format!("{name}:");
     let candidates = match Known::named(name) {
         _ if name.is_empty() => {
-            let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_kind(name, types).unwrap_or_default());
+            let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_profile_types(name, types).unwrap_or_default());
             vec![cpu, wall, types.to_vec()]
         }
         // The name of a well-known kind is not matched as a substring of type IDs. Otherwise `cpu` would find
@@ -225,53 +225,56 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
         ],
     };
     let found = candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
-    match list_kinds(&found).len() {
+    match group_types_by_measurement(&found).len() {
         0 | 1 => Ok(found),
-        _ => Err(list_kinds(types).into_iter().filter(|kind| kind.types.iter().any(|id| found.contains(id))).collect()),
+        _ => Err(group_types_by_measurement(types)
+            .into_iter()
+            .filter(|kind| kind.types.iter().any(|id| found.contains(id)))
+            .collect()),
     }
 }
 
 /// Returns the profile type ID that most agents use for the kind of measurement `name`, such as `memory`. If the name is unknown, returns
 /// the ID of CPU time.
-pub fn usual_type(name: &str) -> &'static str {
+pub fn most_common_profile_type(name: &str) -> &'static str {
     Known::named(name).unwrap_or(&KNOWN[0]).usual
 }
 
 /// Checks whether `types` lack the well-known kind of measurement `name`, such as `memory`. If so, returns the profile type ID that most
 /// agents use for it.
-pub fn missing_type(name: &str, types: &[String]) -> Option<&'static str> {
+pub fn find_missing_profile_type(name: &str, types: &[String]) -> Option<&'static str> {
     Known::named(name).filter(|known| types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
 }
 
 /// Returns a warning if `name` requests memory in use, but was resolved to `types` that measure allocations.
-pub fn warn_of_allocations(name: &str, types: &[String]) -> Option<&'static str> {
+pub fn warn_if_memory_means_allocations(name: &str, types: &[String]) -> Option<&'static str> {
     let wants_use = Known::named(name).is_some_and(|known| known.names[0] == "memory");
-    (wants_use && types.first().is_some_and(|id| !is_state(id))).then_some(
+    (wants_use && types.first().is_some_and(|id| !is_snapshot_type(id))).then_some(
         "These are allocations, not memory in use, which the selection does not measure. Most allocated memory is soon freed, so they \
          do not show a leak.",
     )
 }
 
 /// Whether two types hold the same measurement.
-pub fn is_same_kind(one: &str, other: &str) -> bool {
+pub fn is_same_measurement(one: &str, other: &str) -> bool {
     Measurement::of(one) == Measurement::of(other)
 }
 
 /// Whether the profile type `other` measures something similar to the queried type `queried`, as CPU samples do to CPU time. A user may
 /// then expect to see it in the same result.
-pub fn is_same_family(queried: &str, other: &str) -> bool {
-    is_same_kind(queried, other) || Known::of(queried).is_some_and(|known| known.has_relative(other))
+pub fn is_related_measurement(queried: &str, other: &str) -> bool {
+    is_same_measurement(queried, other) || Known::of(queried).is_some_and(|known| known.has_relative(other))
 }
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `preferred` is the better one. If a process stores both,
 /// only `preferred` should be read.
-pub fn supersedes(preferred: &str, other: &str) -> bool {
+pub fn is_preferred_duplicate(preferred: &str, other: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");
     let are_halves = is_half(preferred) && is_half(other) && parts(preferred)[1] != parts(other)[1];
     let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));
-    is_same_kind(preferred, other) && !are_halves && (order(preferred), preferred) < (order(other), other)
+    is_same_measurement(preferred, other) && !are_halves && (order(preferred), preferred) < (order(other), other)
 }
 
 #[cfg(test)]

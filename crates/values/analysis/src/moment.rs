@@ -17,11 +17,11 @@ const DIGITS_MAX: usize = 19;
 pub const TIME_EXAMPLES: &str = "now-1h, 2026-11-22T15:00:00Z or Unix seconds";
 
 /// A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds.
-pub type AheadOfUtc = fn(i64) -> i64;
+pub type UtcOffsetFn = fn(i64) -> i64;
 
 /// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify
 /// one.
-pub fn parse_moment_ms(text: &str, now_ms: i64, time_zone: AheadOfUtc) -> Option<i64> {
+pub fn parse_moment_ms(text: &str, now_ms: i64, time_zone: UtcOffsetFn) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
     parse(text.trim(), now, time_zone).map(|ns| saturate(ns.div_euclid(1_000_000)))
 }
@@ -32,7 +32,7 @@ pub fn parse_moment_ns(text: &str, now_ns: i64) -> Option<i64> {
 }
 
 /// Parses a duration such as `2h`, `1h30m` or `2 hours ago` into milliseconds.
-pub fn parse_span_ms(text: &str) -> Option<i64> {
+pub fn parse_duration_ms(text: &str) -> Option<i64> {
     parse_span(text).map(|ns| saturate(ns / 1_000_000))
 }
 
@@ -40,7 +40,7 @@ fn saturate(number: i128) -> i64 {
     number.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
-fn parse(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
+fn parse(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
     parse_number(text, time_zone)
         .or_else(|| parse_relative(text, now))
         .or_else(|| parse_named_day(text, now, time_zone))
@@ -50,22 +50,22 @@ fn parse(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
 }
 
 /// Converts Unix time to local wall-clock time, counted as if it were UTC.
-fn to_wall_time(at: i128, time_zone: AheadOfUtc) -> i128 {
+fn to_wall_time(at: i128, time_zone: UtcOffsetFn) -> i128 {
     at + offset_at(at, time_zone)
 }
 
 /// Converts local wall-clock time back to Unix time.
-fn from_wall_time(wall: i128, time_zone: AheadOfUtc) -> i128 {
+fn from_wall_time(wall: i128, time_zone: UtcOffsetFn) -> i128 {
     // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
     wall - offset_at(wall - offset_at(wall, time_zone), time_zone)
 }
 
-fn offset_at(at: i128, time_zone: AheadOfUtc) -> i128 {
+fn offset_at(at: i128, time_zone: UtcOffsetFn) -> i128 {
     i128::from(time_zone(saturate(at.div_euclid(1_000_000)))) * 1_000_000
 }
 
 /// Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds.
-fn parse_number(text: &str, time_zone: AheadOfUtc) -> Option<i128> {
+fn parse_number(text: &str, time_zone: UtcOffsetFn) -> Option<i128> {
     let text: String = text.chars().filter(|char| !matches!(char, ' ' | '_' | ',')).collect();
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -138,7 +138,7 @@ fn unit_ns(unit: &str) -> Option<u64> {
 }
 
 /// Parses `yesterday` or `today`, with an optional time of day such as `9:30`.
-fn parse_named_day(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
+fn parse_named_day(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
     let (day, clock) = text.split_once(' ').unwrap_or((text, "0:00"));
     let days_ago = match day.to_ascii_lowercase().as_str() {
         "today" => 0,
@@ -150,14 +150,14 @@ fn parse_named_day(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128>
 }
 
 /// Parses a time of day as its most recent occurrence, today or yesterday.
-fn parse_recent_time(text: &str, now: i128, time_zone: AheadOfUtc) -> Option<i128> {
+fn parse_recent_time(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
     let wall = to_wall_time(now, time_zone).div_euclid(DAY) * DAY + parse_time_of_day(text)?;
     let today = from_wall_time(wall, time_zone);
     Some(if today > now { from_wall_time(wall - DAY, time_zone) } else { today })
 }
 
 /// Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers.
-fn parse_date(text: &str, time_zone: AheadOfUtc) -> Option<i128> {
+fn parse_date(text: &str, time_zone: UtcOffsetFn) -> Option<i128> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
     let Some(days) = parse_calendar_day(date) else {
         let sent = DateTime::parse_from_rfc2822(text).ok()?;
@@ -208,7 +208,7 @@ mod tests {
     const NOW: i64 = 1_795_359_600_000;
 
     /// Checks one group of the cases that the web UI shares.
-    fn check_cases(group: &str, ahead: AheadOfUtc) {
+    fn check_cases(group: &str, ahead: UtcOffsetFn) {
         let file: serde_json::Value = serde_json::from_str(include_str!("../testdata/moments.json")).unwrap();
         assert_eq!(file["now_ms"].as_i64(), Some(NOW));
         let cases = file[group].as_array().unwrap();

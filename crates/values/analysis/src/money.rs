@@ -49,17 +49,17 @@ impl Prices {
     }
 
     /// The cost of keeping this many cores busy. `None` if CPU time has no price.
-    pub fn price_cores(&self, cores: f64) -> Option<YearlyCost> {
-        (self.core_hour > 0.0).then(|| self.cost(cores * self.core_hour * HOURS_PER_YEAR))
+    pub fn yearly_cost_of_cores(&self, cores: f64) -> Option<YearlyCost> {
+        (self.core_hour > 0.0).then(|| self.to_yearly_cost(cores * self.core_hour * HOURS_PER_YEAR))
     }
 
     /// The cost of keeping this many bytes in use. `None` if memory has no price.
-    pub fn price_memory(&self, bytes: f64) -> Option<YearlyCost> {
-        (self.gib_hour > 0.0).then(|| self.cost(bytes / GIB * self.gib_hour * HOURS_PER_YEAR))
+    pub fn yearly_cost_of_memory(&self, bytes: f64) -> Option<YearlyCost> {
+        (self.gib_hour > 0.0).then(|| self.to_yearly_cost(bytes / GIB * self.gib_hour * HOURS_PER_YEAR))
     }
 
     /// Creates a yearly cost from an amount in this currency, and formats it.
-    pub fn cost(&self, per_year: f64) -> YearlyCost {
+    pub fn to_yearly_cost(&self, per_year: f64) -> YearlyCost {
         let text = match per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {
@@ -70,7 +70,7 @@ impl Prices {
     }
 
     /// Returns the sentence that states the assumed prices. It must be shown with every cost. Empty if nothing has a price.
-    pub fn assumption(&self) -> String {
+    pub fn describe_assumed_prices(&self) -> String {
         if self.text.is_empty() { String::new() } else { format!("Costs assume {}.", self.text) }
     }
 
@@ -110,10 +110,10 @@ mod tests {
 
     #[test]
     fn two_cores_cost_744_60_a_year() {
-        let cost = Prices::default().price_cores(2.0).unwrap();
+        let cost = Prices::default().yearly_cost_of_cores(2.0).unwrap();
         assert!((cost.per_year - 744.60).abs() < 1e-9, "{cost:?}");
         assert_eq!(cost.text, "$740");
-        assert_eq!(Prices::default().assumption(), "Costs assume $0.0425 per core-hour.");
+        assert_eq!(Prices::default().describe_assumed_prices(), "Costs assume $0.0425 per core-hour.");
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
             (12_345.0, "$12,000"),
             (1_260_000.0, "$1,300,000"),
         ] {
-            assert_eq!(Prices::default().cost(amount).text, text);
+            assert_eq!(Prices::default().to_yearly_cost(amount).text, text);
         }
     }
 
@@ -139,10 +139,10 @@ mod tests {
     fn currency_and_memory_are_settings() {
         let prices = Prices::new(0.04, 0.005, " eur ");
         assert_eq!(prices.text, "€0.04 per core-hour and €0.005 per GiB-hour");
-        assert_eq!(prices.price_memory(2.0 * GIB).unwrap().text, "€88");
-        assert_eq!(Prices::new(1.0, 0.0, "CHF").price_cores(1.0).unwrap().text, "8,800 CHF");
-        assert_eq!(Prices::default().price_memory(GIB), None);
+        assert_eq!(prices.yearly_cost_of_memory(2.0 * GIB).unwrap().text, "€88");
+        assert_eq!(Prices::new(1.0, 0.0, "CHF").yearly_cost_of_cores(1.0).unwrap().text, "8,800 CHF");
+        assert_eq!(Prices::default().yearly_cost_of_memory(GIB), None);
         let free = Prices::new(-1.0, 0.0, "USD");
-        assert_eq!((free.price_cores(1.0), free.assumption()), (None, String::new()));
+        assert_eq!((free.yearly_cost_of_cores(1.0), free.describe_assumed_prices()), (None, String::new()));
     }
 }

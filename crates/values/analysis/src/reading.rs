@@ -19,21 +19,23 @@ mod hourly;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
-use flamelake_model::coverage::{Coverage, Group, GroupSums, POOL_LABEL, POOL_UNIT};
-use flamelake_model::process::SampleLabels;
-use flamelake_model::{Labels, ProfileType, is_state, label_name};
+use flamelake_model::coverage::{
+    GroupByValues, GroupSumsByPushSummary, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushCoverage,
+};
+use flamelake_model::process::SampleLabelNames;
+use flamelake_model::{Labels, ProfileType, is_snapshot_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::hourly::{HourlyPlan, HourlySum};
-pub use self::periods::ActivePeriod;
+pub use self::hourly::{HourlySum, HourlySumPlan};
+pub use self::periods::PushPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
-pub use self::steps::Steps;
+pub use self::steps::TimeSteps;
 use self::twins::twins_note;
-pub use self::weight_groups::WeightGroup;
+pub use self::weight_groups::EqualWeightProfiles;
 use self::weight_groups::weigh_snapshots;
-use crate::amount::{format_reading, format_value};
+use crate::amount::{format_rate_or_amount, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
@@ -120,15 +122,15 @@ impl Note {
 
 /// What one process pushed for one profile type: when it pushed, and the sums of its profiles.
 #[derive(Clone, Debug)]
-pub struct Process {
+pub struct ProcessPushes {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
     /// profile type, are left out.
     pub labels: Labels,
     /// The periods in which the process pushed profiles, oldest first.
-    pub periods: Vec<ActivePeriod>,
+    pub periods: Vec<PushPeriod>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
-    groups: Vec<GroupSums>,
+    groups: Vec<GroupSumsByPushSummary>,
     /// The weight of each of the process's profiles when a snapshot value, such as memory in use, is averaged.
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
@@ -170,15 +172,15 @@ impl GroupTally {
 
 /// The query parameters that are needed to compute rates and averages.
 #[derive(Clone, Debug)]
-pub struct ReadingScope {
+pub struct ReadingQueryParams {
     /// One of the profile types that were read. All of them have the same meaning and unit.
     pub profile_type: ProfileType,
     /// The queried time range, and its division into the time steps of a chart.
-    pub steps: Steps,
+    pub steps: TimeSteps,
     /// The labels that define the groups.
     pub group_by: Vec<String>,
     /// For each service that was read, the names of the labels that differ between the samples of one push, such as `handler`.
-    pub sample_labels: SampleLabels,
+    pub sample_labels: SampleLabelNames,
 }
 
 /// The rates, averages or sums of the profiles that one query selects: in total, per group-by group, and over time.
@@ -189,18 +191,18 @@ pub struct Readings {
     rate_unit: String,
     /// The factor that converts a stored value per second to `rate_unit`. For example, it is 1e-9 for nanoseconds per second to cores.
     rate_scale: f64,
-    steps: Steps,
-    sample_labels: SampleLabels,
+    steps: TimeSteps,
+    sample_labels: SampleLabelNames,
     /// Number of profile types that were read.
     parts: usize,
-    processes: Vec<Process>,
+    processes: Vec<ProcessPushes>,
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
     covered_ms_by_step: OnceLock<Vec<f64>>,
     cohorts: Vec<Cohort>,
     total: GroupTally,
-    groups: BTreeMap<Group, GroupTally>,
+    groups: BTreeMap<GroupByValues, GroupTally>,
 }
 
 impl Readings {
@@ -208,10 +210,10 @@ impl Readings {
     /// profiles add up to.
     ///
     /// The result can be corrected for profiles that sampling rules have dropped. For that, `parts` must be grouped by the labels in
-    /// `scope.group_by`, followed by [`label_name::SAMPLED_BY`].
-    pub fn new(parts: Vec<Coverage>, scope: ReadingScope) -> Self {
-        let ReadingScope { profile_type, steps, group_by, sample_labels } = scope;
-        let are_states = is_state(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
+    /// `scope.group_by`, followed by [`label_name::SAMPLING_RULE`].
+    pub fn new(parts: Vec<PushCoverage>, scope: ReadingQueryParams) -> Self {
+        let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = scope;
+        let are_states = is_snapshot_type(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
         let part_count = parts.len();
         let mut processes = Vec::new();
         for (part, coverage) in parts.into_iter().enumerate() {
@@ -219,10 +221,10 @@ impl Readings {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // Some entries are not single processes, but precomputed sums: over many similar processes (a pool), or over an hour. A
                 // label of such an entry holds the weight of its profiles.
-                let weights =
-                    [POOL_LABEL, label_name::HOURLY].map(|name| process.labels.get(name)?.parse::<f64>().ok());
+                let weights = [PROCESS_POOL_LABEL, label_name::HOURLY_SUM_WEIGHT]
+                    .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
-                    [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_UNIT),
+                    [Some(weight), _] => hold_pool(&process.summaries, weight / PROCESS_POOL_WEIGHT_SCALE),
                     [_, Some(percent)] => hold_hourly(
                         &process.summaries,
                         if are_states || percent == 0.0 { 1.0 } else { percent / 100.0 },
@@ -232,7 +234,7 @@ impl Readings {
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
-                Process {
+                ProcessPushes {
                     labels: process.labels,
                     periods,
                     part,
@@ -247,7 +249,7 @@ impl Readings {
         }
         let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
         let spans = extend_to_edges(&mut periods, steps.range().end().0);
-        let (rate_unit, rate_scale) = rate_unit(&profile_type);
+        let (rate_unit, rate_scale) = rate_unit_and_factor(&profile_type);
         let mut readings = Self {
             measure: if are_states { Measure::Average } else { Measure::Rate },
             unit: profile_type.sample_unit,
@@ -292,7 +294,7 @@ impl Readings {
             cohort.profiled_seconds +=
                 process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.periods.iter().map(ActivePeriod::process_ms).sum::<f64>();
+            cohort.process_ms += process.periods.iter().map(PushPeriod::process_ms).sum::<f64>();
             cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
@@ -315,23 +317,23 @@ impl Readings {
     }
 
     /// Returns the rate, average or sum of each group, sorted by the group's label values. Empty without group-by labels.
-    pub fn groups(&self) -> Vec<(Group, Reading)> {
+    pub fn groups(&self) -> Vec<(GroupByValues, Reading)> {
         self.groups.iter().map(|(group, tally)| (group.clone(), self.read(tally))).collect()
     }
 
     /// The processes that pushed the selected profiles.
-    pub fn processes(&self) -> &[Process] {
+    pub fn processes(&self) -> &[ProcessPushes] {
         &self.processes
     }
 
     /// Whether some of the processes are pools. A pool is a precomputed sum over many similar processes, which is treated as one process.
-    /// Only rates can be computed from pools, and a [`WeightGroup`] cannot select individual processes within a pool.
-    pub fn has_pools(&self) -> bool {
-        self.processes.iter().any(|process| process.labels.get(POOL_LABEL).is_some())
+    /// Only rates can be computed from pools, and a [`EqualWeightProfiles`] cannot select individual processes within a pool.
+    pub fn has_pooled_processes(&self) -> bool {
+        self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }
 
     /// The labels that differ between the series of one push.
-    pub fn sample_labels(&self) -> &SampleLabels {
+    pub fn sample_labels(&self) -> &SampleLabelNames {
         &self.sample_labels
     }
 
@@ -342,8 +344,10 @@ impl Readings {
         let covered_ms = length(&self.spans) as f64;
         let mut notes: Vec<Note> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
         let periods = self.processes.iter().flat_map(|process| &process.periods);
-        let untimed: u64 =
-            periods.filter(|period| period.held_ms() == 0 && period.sum != 0).map(|period| period.pushes).sum();
+        let untimed: u64 = periods
+            .filter(|period| period.represented_duration_ms() == 0 && period.sum != 0)
+            .map(|period| period.pushes)
+            .sum();
         let subject = if untimed == 1 { "1 profile has".to_owned() } else { format!("{untimed} profiles have") };
         match (untimed, self.measure) {
             (0, _) => {}
@@ -372,7 +376,7 @@ impl Readings {
         });
         let text = || {
             let part = format_percent(sum / weighted);
-            let least = format_reading(sum * self.scale(), &self.rate_unit);
+            let least = format_rate_or_amount(sum * self.scale(), &self.rate_unit);
             format!(
                 "The profiles last {part} of the time, and the rate assumes the same load between them. If they hold all the work, it is {least}."
             )
@@ -385,14 +389,14 @@ impl Readings {
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
-    ) -> impl Iterator<Item = (&'a Process, &'a ActivePeriod, i64)> {
+    ) -> impl Iterator<Item = (&'a ProcessPushes, &'a PushPeriod, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
             process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &Process, period: &ActivePeriod) -> f64 {
+    fn weight(&self, process: &ProcessPushes, period: &PushPeriod) -> f64 {
         if self.measure == Measure::Average { process.snapshot_weight } else { period.weight }
     }
 
@@ -404,8 +408,8 @@ impl Readings {
         }
         // Add the values of profiles that have a duration, and subtract those of the other profiles. The sign of the result shows which of
         // the two make up most of the sum.
-        let balance = |(_, period, sum): (_, &ActivePeriod, i64)| {
-            i128::from(sum).abs() * if period.held_ms() > 0 { 1 } else { -1 }
+        let balance = |(_, period, sum): (_, &PushPeriod, i64)| {
+            i128::from(sum).abs() * if period.represented_duration_ms() > 0 { 1 } else { -1 }
         };
         let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
         if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 { Measure::Rate } else { Measure::Sum }
@@ -469,7 +473,7 @@ impl Readings {
             measure,
             value,
             value_unit: value_unit.clone(),
-            text: format_reading(value, value_unit),
+            text: format_rate_or_amount(value, value_unit),
             per_process,
             together,
             first_ms,
@@ -495,7 +499,7 @@ pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) ->
 
 /// Returns the unit in which a profile type's rate is shown, such as `cores`. Also returns the factor that converts a stored value per
 /// second to that unit.
-pub fn rate_unit(profile_type: &ProfileType) -> (String, f64) {
+pub fn rate_unit_and_factor(profile_type: &ProfileType) -> (String, f64) {
     let seconds = match profile_type.sample_unit.as_str() {
         "nanoseconds" => 1e-9,
         "microseconds" => 1e-6,

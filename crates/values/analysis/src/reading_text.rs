@@ -1,6 +1,6 @@
 //! Formats the text that explains a rate, average or sum, so that the command line and the MCP tools use the same wording.
 
-use crate::amount::{format_count_with_noun, format_reading, format_value};
+use crate::amount::{format_count_with_noun, format_rate_or_amount, format_value};
 use crate::reading::{Measure, Reading};
 
 /// If at most this many processes ran at once on average, a value such as memory in use is presented as that of one process. The limit is
@@ -10,7 +10,7 @@ const ONE_PROCESS_MAX: f64 = 1.05;
 /// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
 /// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `unit` is the unit of the
 /// sum.
-pub fn explain_value(reading: &Reading, unit: &str) -> String {
+pub fn format_explanation_suffix(reading: &Reading, unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
             format!(
@@ -20,7 +20,7 @@ pub fn explain_value(reading: &Reading, unit: &str) -> String {
             )
         }
         Measure::Average if is_average_of_several(reading) => {
-            let together = format_reading(reading.together, &reading.value_unit);
+            let together = format_rate_or_amount(reading.together, &reading.value_unit);
             format!(" per process ({together} in {} processes together)", (reading.processes * 10.0).round() / 10.0)
         }
         Measure::Average | Measure::Sum => String::new(),
@@ -34,7 +34,7 @@ pub fn is_average_of_several(reading: &Reading) -> bool {
 
 /// Returns a cost as a whole number in the unit of the profile type, such as bytes or nanoseconds. For an average, such as memory in use,
 /// that is `value` rounded. For a rate or a sum, it is `sum`.
-pub fn to_stored_unit(measure: Measure, sum: i64, value: f64) -> i64 {
+pub fn value_in_profile_unit(measure: Measure, sum: i64, value: f64) -> i64 {
     if measure == Measure::Average { value.round() as i64 } else { sum }
 }
 
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn rates_name_their_sum_and_averages_their_processes() {
         let cpu = Reading { measure: Measure::Rate, sum: 1_800_000_000_000, profiles: 360, ..Reading::default() };
-        assert_eq!(explain_value(&cpu, "nanoseconds"), " (30.0 min in 360 profiles)");
+        assert_eq!(format_explanation_suffix(&cpu, "nanoseconds"), " (30.0 min in 360 profiles)");
         let heap = |processes: f64| Reading {
             measure: Measure::Average,
             value_unit: "bytes".to_owned(),
@@ -53,9 +53,12 @@ mod tests {
             processes,
             ..Reading::default()
         };
-        assert_eq!(explain_value(&heap(1.01), "bytes"), "");
-        assert_eq!(explain_value(&heap(2.0), "bytes"), " per process (2.00KiB in 2 processes together)");
-        assert_eq!(explain_value(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
-        assert_eq!([Measure::Rate, Measure::Average, Measure::Sum].map(|of| to_stored_unit(of, 40, 9.9)), [40, 10, 40]);
+        assert_eq!(format_explanation_suffix(&heap(1.01), "bytes"), "");
+        assert_eq!(format_explanation_suffix(&heap(2.0), "bytes"), " per process (2.00KiB in 2 processes together)");
+        assert_eq!(format_explanation_suffix(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
+        assert_eq!(
+            [Measure::Rate, Measure::Average, Measure::Sum].map(|of| value_in_profile_unit(of, 40, 9.9)),
+            [40, 10, 40]
+        );
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::amount::format_reading;
-use crate::kind::{is_same_kind, usual_type};
+use crate::amount::format_rate_or_amount;
+use crate::kind::{is_same_measurement, most_common_profile_type};
 use crate::money::{Prices, YearlyCost};
 use crate::reading::{Measure, Note, Reading};
 
@@ -120,17 +120,17 @@ impl Report {
 
     /// Adds the cost per year to the total, the groups, the functions and the packages. Only cores and memory in use have a price.
     pub fn apply_prices(&mut self, prices: &Prices) {
-        let is_heap = self.profile_types.iter().all(|id| is_same_kind(id, usual_type("memory")));
+        let is_heap = self.profile_types.iter().all(|id| is_same_measurement(id, most_common_profile_type("memory")));
         let cost_of = |reading: &Reading| match reading.measure {
-            Measure::Rate if reading.value_unit == "cores" => prices.price_cores(reading.together),
-            Measure::Average if is_heap => prices.price_memory(reading.together),
+            Measure::Rate if reading.value_unit == "cores" => prices.yearly_cost_of_cores(reading.together),
+            Measure::Average if is_heap => prices.yearly_cost_of_memory(reading.together),
             _ => None,
         };
         let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
         self.groups.iter_mut().for_each(|group| group.reading.cost = cost_of(&group.reading));
         let of_functions = self.functions.iter_mut().flat_map(|row| [&mut row.own, &mut row.total]);
         for amount in of_functions.chain(self.packages.iter_mut().map(|row| &mut row.own)) {
-            amount.cost = Some(prices.cost(amount.share * total.per_year));
+            amount.cost = Some(prices.to_yearly_cost(amount.share * total.per_year));
         }
         self.total.cost = Some(total);
         self.prices = Some(prices.clone());
@@ -176,7 +176,7 @@ impl Amount {
     /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total`.
     pub fn new(sum: i64, value: f64, total: &Reading) -> Self {
         let share = if total.value == 0.0 { 0.0 } else { value / total.value };
-        Self { sum, value, share, text: format_reading(value, &total.value_unit), cost: None }
+        Self { sum, value, share, text: format_rate_or_amount(value, &total.value_unit), cost: None }
     }
 }
 
@@ -360,13 +360,16 @@ pub(crate) mod tests {
         };
         let usual = Prices::default();
         let with_memory = Prices::new(0.0425, f64::from(1 << 30), "USD");
-        assert_eq!(price(usual_type("cpu"), Measure::Rate, "cores", &usual).as_deref(), Some("$190"));
-        assert_eq!(price(usual_type("cpu"), Measure::Sum, "nanoseconds", &usual), None);
-        assert_eq!(price(usual_type("wall"), Measure::Rate, "seconds/s", &usual), None);
-        assert_eq!(price(usual_type("memory"), Measure::Average, "bytes", &usual), None);
-        assert_eq!(price(usual_type("memory"), Measure::Average, "bytes", &with_memory).as_deref(), Some("$4,400"));
-        assert_eq!(price(usual_type("alloc"), Measure::Rate, "bytes/s", &with_memory), None);
-        assert_eq!(price(usual_type("goroutines"), Measure::Average, "count", &with_memory), None);
+        assert_eq!(price(most_common_profile_type("cpu"), Measure::Rate, "cores", &usual).as_deref(), Some("$190"));
+        assert_eq!(price(most_common_profile_type("cpu"), Measure::Sum, "nanoseconds", &usual), None);
+        assert_eq!(price(most_common_profile_type("wall"), Measure::Rate, "seconds/s", &usual), None);
+        assert_eq!(price(most_common_profile_type("memory"), Measure::Average, "bytes", &usual), None);
+        assert_eq!(
+            price(most_common_profile_type("memory"), Measure::Average, "bytes", &with_memory).as_deref(),
+            Some("$4,400")
+        );
+        assert_eq!(price(most_common_profile_type("alloc"), Measure::Rate, "bytes/s", &with_memory), None);
+        assert_eq!(price(most_common_profile_type("goroutines"), Measure::Average, "count", &with_memory), None);
     }
 
     #[test]

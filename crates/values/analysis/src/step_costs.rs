@@ -8,33 +8,33 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::TimestampMs;
-use flamelake_model::coverage::Group;
+use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::FunctionSeries;
 
-use crate::cost::{Cost, Costs};
-use crate::reading::Steps;
+use crate::cost::{Cost, SelfAndTotalCost};
+use crate::reading::TimeSteps;
 use crate::report::FunctionRow;
 
 /// The cost of all samples, of each group-by group and of each function, in each time step of a chart.
 #[derive(Debug)]
-pub struct StepCosts {
+pub struct CostsByTimeStep {
     /// The time steps of the chart. With `None`, the whole range is one step.
-    steps: Option<Steps>,
+    steps: Option<TimeSteps>,
     all: Vec<Cost>,
-    groups: BTreeMap<Group, BTreeMap<usize, Cost>>,
-    functions: HashMap<String, Vec<Costs>>,
+    groups: BTreeMap<GroupByValues, BTreeMap<usize, Cost>>,
+    functions: HashMap<String, Vec<SelfAndTotalCost>>,
 }
 
-impl StepCosts {
+impl CostsByTimeStep {
     /// Creates a cost of zero for each of the time steps. With `None`, the whole range is one step.
-    pub fn new(steps: Option<Steps>) -> Self {
-        let all = vec![Cost::default(); steps.map_or(1, Steps::count)];
+    pub fn new(steps: Option<TimeSteps>) -> Self {
+        let all = vec![Cost::default(); steps.map_or(1, TimeSteps::count)];
         Self { steps, all, groups: BTreeMap::new(), functions: HashMap::new() }
     }
 
     /// Creates the costs for a query without time steps or group-by labels. `total` is the cost of the whole range.
     pub fn from_total(total: Cost) -> Self {
-        let groups = (!total.is_zero()).then(|| (Group::new(), [(0, total)].into())).into_iter().collect();
+        let groups = (!total.is_zero()).then(|| (GroupByValues::new(), [(0, total)].into())).into_iter().collect();
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
@@ -45,15 +45,18 @@ impl StepCosts {
         for totals in part.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = Cost::weighted(point.value, factor);
+                let cost = Cost::from_sum_and_weight(point.value, factor);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
         }
         for series in part.functions {
-            let costs = self.functions.entry(series.function).or_insert_with(|| vec![Costs::default(); self.all.len()]);
+            let costs = self
+                .functions
+                .entry(series.function)
+                .or_insert_with(|| vec![SelfAndTotalCost::default(); self.all.len()]);
             for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
-                costs[step] += Costs::from_point(point, factor);
+                costs[step] += SelfAndTotalCost::from_point(point, factor);
             }
         }
     }
@@ -62,11 +65,11 @@ impl StepCosts {
     pub fn memory_bytes(&self) -> usize {
         const GROUP_POINT_BYTES: usize = 48;
         let group_points: usize = self.groups.values().map(BTreeMap::len).sum();
-        group_points * GROUP_POINT_BYTES + self.functions.len() * self.all.len() * size_of::<Costs>()
+        group_points * GROUP_POINT_BYTES + self.functions.len() * self.all.len() * size_of::<SelfAndTotalCost>()
     }
 
     /// The cost of a group, or of all groups, over the whole range.
-    pub fn total(&self, group: Option<&Group>) -> Cost {
+    pub fn total(&self, group: Option<&GroupByValues>) -> Cost {
         match group {
             None => self.all.iter().copied().sum(),
             Some(group) => self.groups.get(group).into_iter().flat_map(|costs| costs.values().copied()).sum(),
@@ -74,7 +77,7 @@ impl StepCosts {
     }
 
     /// The cost of a group, or of all groups, in each step.
-    pub fn by_step(&self, group: Option<&Group>) -> Vec<Cost> {
+    pub fn by_step(&self, group: Option<&GroupByValues>) -> Vec<Cost> {
         let Some(group) = group else { return self.all.clone() };
         let costs = self.groups.get(group);
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
@@ -84,15 +87,27 @@ impl StepCosts {
     /// fills in `row.total_sums`.
     ///
     /// The function's share in a time step is computed over the last `window_steps` steps. See
-    /// [`Readings::steps_per_round`](crate::reading::Readings::steps_per_round).
-    pub fn fill_series(&self, row: &mut FunctionRow, series: &[Option<f64>], with_sums: bool, window_steps: usize) {
-        let zeros = || vec![Costs::default(); self.all.len()];
+    /// [`Readings::steps_per_push_interval`](crate::reading::Readings::steps_per_push_interval).
+    pub fn fill_function_series(
+        &self,
+        row: &mut FunctionRow,
+        series: &[Option<f64>],
+        with_sums: bool,
+        window_steps: usize,
+    ) {
+        let zeros = || vec![SelfAndTotalCost::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
         let all = add_rounds(self.all.iter().copied(), window_steps);
-        row.self_series =
-            apportion(series, add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(), &all);
-        row.total_series =
-            apportion(series, add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(), &all);
+        row.self_series = scale_series_by_share(
+            series,
+            add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(),
+            &all,
+        );
+        row.total_series = scale_series_by_share(
+            series,
+            add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(),
+            &all,
+        );
         if with_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
@@ -121,7 +136,11 @@ fn add_rounds(costs: impl Iterator<Item = Cost>, window_steps: usize) -> Vec<Cos
 ///
 /// If `whole` has no samples in a step, the share is unknown and the result is `None`. The exception is a step whose value in `series` is
 /// 0, which stays 0.
-pub fn apportion(series: &[Option<f64>], part: impl Iterator<Item = Cost>, whole: &[Cost]) -> Vec<Option<f64>> {
+pub fn scale_series_by_share(
+    series: &[Option<f64>],
+    part: impl Iterator<Item = Cost>,
+    whole: &[Cost],
+) -> Vec<Option<f64>> {
     let value = |((value, part), whole): ((&Option<f64>, Cost), &Cost)| match *value {
         Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),
         value => value.filter(|value| *value == 0.0),
@@ -149,11 +168,11 @@ mod tests {
     #[test]
     fn a_process_that_pushes_seldom_keeps_its_share_in_the_steps_between() {
         let range = flamelake_model::TimeRange::new(TimestampMs(100), TimestampMs(159)).unwrap();
-        let mut costs = StepCosts::new(Some(Steps::new(range, Some(10))));
+        let mut costs = CostsByTimeStep::new(Some(TimeSteps::new(range, Some(10))));
         (0..6).for_each(|at| costs.add(part("often", 109 + at * 10, 0, 10), 1.0));
         [119, 149].into_iter().for_each(|end_ms| costs.add(part("seldom", end_ms, 30, 30), 1.0));
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.fill_series(&mut row, &[Some(2.0); 6], true, 3);
+        costs.fill_function_series(&mut row, &[Some(2.0); 6], true, 3);
         assert_eq!(row.self_series, [Some(1.0); 6]);
         assert_eq!(row.total_sums, [0, 30, 0, 0, 30, 0].map(|seldom| Some(seldom + 10)));
     }
@@ -161,11 +180,11 @@ mod tests {
     #[test]
     fn a_function_gets_its_weighted_share_of_each_step() {
         let range = flamelake_model::TimeRange::new(TimestampMs(103), TimestampMs(135)).unwrap();
-        let mut costs = StepCosts::new(Some(Steps::new(range, Some(10))));
+        let mut costs = CostsByTimeStep::new(Some(TimeSteps::new(range, Some(10))));
         costs.add(part("a", 109, 60, 60), 1.0);
         costs.add(part("b", 109, 0, 10), 6.0);
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.fill_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
+        costs.fill_function_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];

@@ -3,31 +3,31 @@
 //! Rates and averages are first computed from whole profiles. A filter on stacks or spans keeps only some samples of each profile, so this
 //! module then reduces the results to those samples.
 
-use flamelake_model::coverage::Group;
+use flamelake_model::coverage::GroupByValues;
 
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::cost::Cost;
 use crate::percent::format_percent;
 use crate::reading::{Measure, Note, Reading, Readings};
 use crate::report::GroupRow;
-use crate::step_costs::{StepCosts, apportion};
+use crate::step_costs::{CostsByTimeStep, scale_series_by_share};
 
 /// Which samples of the selected profiles a response includes.
 #[derive(Debug)]
-pub enum Samples {
+pub enum IncludedSamples {
     /// All samples of the selected profiles.
     All,
     /// Only the samples whose stacks pass a filter. They are shown as a rate or average, like the whole profiles.
     Stacks {
         /// The weighted costs of the samples that pass the filter.
-        kept: StepCosts,
+        kept: CostsByTimeStep,
         /// The weighted costs of all samples.
-        all: StepCosts,
+        all: CostsByTimeStep,
     },
     /// Only the samples of certain spans or traces. They are shown as a sum, because a rate is not meaningful for a single request.
     Spans {
         /// The sums of these samples.
-        kept: StepCosts,
+        kept: CostsByTimeStep,
         /// The unit of the sums.
         unit: String,
     },
@@ -35,32 +35,33 @@ pub enum Samples {
 
 /// The rates, averages or sums of the selected profiles, restricted to the samples that pass the query's stack or span filter.
 #[derive(Debug)]
-pub struct Totals {
+pub struct FilteredReadings {
     /// The rates, averages or sums of the whole profiles, before samples are filtered.
     pub readings: Readings,
     /// The samples that the report includes.
-    pub samples: Samples,
+    pub samples: IncludedSamples,
 }
 
-impl Totals {
+impl FilteredReadings {
     /// Returns the rate, average or sum of the included samples, over all groups.
     pub fn total(&self) -> Reading {
         self.restrict(None, self.readings.total())
     }
 
     /// The groups, largest value first. With a filter on samples, a group without such samples is left out.
-    pub fn groups(&self, group_by: &[String]) -> Vec<(Group, GroupRow)> {
-        let restrict = |(group, reading): (Group, Reading)| {
+    pub fn groups(&self, group_by: &[String]) -> Vec<(GroupByValues, GroupRow)> {
+        let restrict = |(group, reading): (GroupByValues, Reading)| {
             let reading = self.restrict(Some(&group), reading);
-            (matches!(self.samples, Samples::All) || reading.sum != 0).then_some((group, reading))
+            (matches!(self.samples, IncludedSamples::All) || reading.sum != 0).then_some((group, reading))
         };
-        let mut groups: Vec<(Group, Reading)> = self.readings.groups().into_iter().filter_map(restrict).collect();
+        let mut groups: Vec<(GroupByValues, Reading)> =
+            self.readings.groups().into_iter().filter_map(restrict).collect();
         // A group whose profiles have no duration shows a sum instead of a rate. Sums cannot be compared with rates, so sort those groups
         // last.
         let is_sum = |reading: &Reading| reading.measure == Measure::Sum;
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
         let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
-        let row = |((group, reading), share): ((Group, Reading), f64)| {
+        let row = |((group, reading), share): ((GroupByValues, Reading), f64)| {
             let labels = group_by.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
             let row = GroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
             (group, row)
@@ -69,31 +70,37 @@ impl Totals {
     }
 
     /// The value of a group, or of the whole selection, in each step.
-    pub fn series(&self, group: Option<&Group>) -> Vec<Option<f64>> {
+    pub fn series(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
         let series = group.map_or_else(|| self.readings.series(), |group| self.readings.group_series(group));
         match &self.samples {
-            Samples::All => series,
-            Samples::Stacks { kept, all } => apportion(&series, kept.by_step(group).into_iter(), &all.by_step(group)),
-            Samples::Spans { .. } => self.sums(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect(),
+            IncludedSamples::All => series,
+            IncludedSamples::Stacks { kept, all } => {
+                scale_series_by_share(&series, kept.by_step(group).into_iter(), &all.by_step(group))
+            }
+            IncludedSamples::Spans { .. } => {
+                self.sums(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
+            }
         }
     }
 
     /// The sum of a group, or of the whole selection, in each step.
-    pub fn sums(&self, group: Option<&Group>) -> Vec<Option<i64>> {
+    pub fn sums(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
         let sums = group.map_or_else(|| self.readings.sums(), |group| self.readings.group_sums(group));
-        let (Samples::Stacks { kept, .. } | Samples::Spans { kept, .. }) = &self.samples else { return sums };
+        let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
+            return sums;
+        };
         let restrict = |(sum, kept): (Option<i64>, Cost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
         sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
     }
 
     /// Returns the caveats about the rate or average. Spans and traces are plain sums, so they have none.
     pub fn notes(&self) -> Vec<Note> {
-        if matches!(self.samples, Samples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
+        if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
     }
 
     /// Returns a note on how much of the cost the stack filter keeps, or `None` if it keeps everything.
-    pub fn filter_note(&self) -> Option<Note> {
-        let Samples::Stacks { kept, all } = &self.samples else { return None };
+    pub fn stack_filter_note(&self) -> Option<Note> {
+        let IncludedSamples::Stacks { kept, all } = &self.samples else { return None };
         let kept = kept.total(None);
         let all = all.total(None);
         let text = || {
@@ -102,10 +109,10 @@ impl Totals {
         (kept.sum < all.sum && all.value > 0.0).then(|| Note::new("stacks_left_out", text()))
     }
 
-    fn restrict(&self, group: Option<&Group>, whole: Reading) -> Reading {
+    fn restrict(&self, group: Option<&GroupByValues>, whole: Reading) -> Reading {
         let part = match &self.samples {
-            Samples::All => return whole,
-            Samples::Stacks { kept, all } => {
+            IncludedSamples::All => return whole,
+            IncludedSamples::Stacks { kept, all } => {
                 let kept = kept.total(group);
                 let all = all.total(group);
                 let share = if all.value > 0.0 { kept.value / all.value } else { 0.0 };
@@ -113,7 +120,7 @@ impl Totals {
                     [whole.value, whole.per_process, whole.together].map(|of| of * share);
                 Reading { sum: kept.sum, value, per_process, together, ..whole }
             }
-            Samples::Spans { kept, unit } => {
+            IncludedSamples::Spans { kept, unit } => {
                 let sum = kept.total(group).sum;
                 let value_unit = unit.clone();
                 let value = sum as f64;
@@ -121,7 +128,7 @@ impl Totals {
                 Reading { sum, measure, value, value_unit, per_process: value, together: value, ..whole }
             }
         };
-        Reading { text: format_reading(part.value, &part.value_unit), ..part }
+        Reading { text: format_rate_or_amount(part.value, &part.value_unit), ..part }
     }
 }
 

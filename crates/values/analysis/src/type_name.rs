@@ -1,33 +1,33 @@
 //! Splits and classifies profile type IDs, such as `memory:inuse_space:bytes:space:bytes`. The short names that users type, such as `cpu`,
 //! are handled in the module `kind`.
 
-pub use flamelake_model::is_state;
+pub use flamelake_model::is_snapshot_type;
 
 /// Whether the name is a complete five-part type ID, which can be used without fetching the list of types.
-pub fn is_full_id(name: &str) -> bool {
+pub fn is_full_profile_type_id(name: &str) -> bool {
     name.matches(':').count() == 4
 }
 
 /// Shortens a type ID for display: `memory:inuse_space`. Queries accept the short form.
-pub fn short_name(profile_type: &str) -> String {
+pub fn short_profile_type_name(profile_type: &str) -> String {
     profile_type.split(':').take(2).collect::<Vec<_>>().join(":")
 }
 
 /// Whether this is a CPU profile, in time or in samples, which the Go compiler accepts for profile-guided optimisation.
-pub fn is_cpu(profile_type: &str) -> bool {
+pub fn is_cpu_profile_type(profile_type: &str) -> bool {
     let parts: Vec<&str> = profile_type.split(':').collect();
     matches!(parts[..], [_, "cpu", "nanoseconds", ..] | [_, "samples", "count", "cpu", _])
 }
 
 /// The sample unit, which is the third part of a type ID.
-pub fn unit_of(profile_type: &str) -> String {
+pub fn sample_unit_of(profile_type: &str) -> String {
     profile_type.split(':').nth(2).unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kind::resolve_kind;
+    use crate::kind::resolve_profile_types;
 
     const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
     const COUNT: &str = "process_cpu:samples:count:cpu:nanoseconds";
@@ -53,16 +53,16 @@ mod tests {
             ("memory:inuse_space", IN_USE),
             ("wall", WALL),
         ] {
-            assert_eq!(resolve_kind(name, &types), Ok(vec![expected.to_owned()]), "{name}");
+            assert_eq!(resolve_profile_types(name, &types), Ok(vec![expected.to_owned()]), "{name}");
         }
-        assert_eq!(resolve_kind("space", &types).unwrap_err().len(), 2);
-        assert_eq!(resolve_kind("bananas", &types), Ok(Vec::new()));
-        let default = |types: &[String]| resolve_kind("", types).ok().map(|types| types.concat());
+        assert_eq!(resolve_profile_types("space", &types).unwrap_err().len(), 2);
+        assert_eq!(resolve_profile_types("bananas", &types), Ok(Vec::new()));
+        let default = |types: &[String]| resolve_profile_types("", types).ok().map(|types| types.concat());
         assert_eq!(
             (default(&types).as_deref(), default(&types[2..4]), default(&types[2..3]).as_deref()),
             (Some(CPU), None, Some(IN_USE))
         );
-        assert_eq!(short_name(IN_USE), "memory:inuse_space");
+        assert_eq!(short_profile_type_name(IN_USE), "memory:inuse_space");
     }
 
     #[test]
@@ -75,7 +75,11 @@ mod tests {
             ("goroutine:goroutine:count:goroutine:count", true, false),
             ("wall:wall:nanoseconds:cpu:nanoseconds", false, false),
         ] {
-            assert_eq!((is_state(profile_type), is_cpu(profile_type)), (state, cpu), "{profile_type}");
+            assert_eq!(
+                (is_snapshot_type(profile_type), is_cpu_profile_type(profile_type)),
+                (state, cpu),
+                "{profile_type}"
+            );
         }
     }
 }

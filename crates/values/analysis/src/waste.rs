@@ -9,11 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
-use crate::amount::format_reading;
-use flamelake_model::package::{Origin, origin_of};
+use crate::amount::format_rate_or_amount;
+use flamelake_model::package::{CodeOrigin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
-pub const CORES_MIN: f64 = 0.1;
+pub const WASTED_CORES_MIN: f64 = 0.1;
 /// A report of wasted CPU time names at most `CALLERS_MAX` callers. Each must cause at least the fraction `CALLER_SHARE_MIN` of the waste.
 const CALLERS_MAX: usize = 3;
 const CALLER_SHARE_MIN: f64 = 0.05;
@@ -51,15 +51,15 @@ pub struct Caller {
 ///
 /// `cpu` holds the CPU time of all processes of a service, which together use `cores`. `allocations` holds their
 /// allocated bytes, and is used to find the code that causes garbage collection.
-pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Waste> {
-    if cores < CORES_MIN {
+pub fn find_cpu_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Waste> {
+    if cores < WASTED_CORES_MIN {
         return Vec::new();
     }
     let calls = Calls::new(cpu);
     let apply = |rule: &Rule| {
         let own = calls.cost_below(rule.functions, rule.blame == Blame::Creators);
         let share = own.total / calls.total;
-        if !(share > rule.share_min && share * cores > CORES_MIN) {
+        if !(share > rule.share_min && share * cores > WASTED_CORES_MIN) {
             return None;
         }
         let callers = match rule.blame {
@@ -87,9 +87,9 @@ pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Was
 }
 
 /// Finds well-known kinds of wasted CPU time in a single profile file, and returns advice for each. A file does not show how many cores the
-/// program uses in production. So [`CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
-pub fn advise(cpu: &Tree) -> Vec<String> {
-    find_waste(cpu, f64::MAX, None)
+/// program uses in production. So [`WASTED_CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
+pub fn list_cpu_waste_advice(cpu: &Tree) -> Vec<String> {
+    find_cpu_waste(cpu, f64::MAX, None)
         .iter()
         .map(|waste| format!("The program {}. {}", waste.describe(""), waste.remedy))
         .collect()
@@ -97,14 +97,14 @@ pub fn advise(cpu: &Tree) -> Vec<String> {
 
 impl Waste {
     /// The function to look at first: the costliest caller, or else the function that the rule matched.
-    pub fn leading_function(&self) -> &str {
+    pub fn function_to_investigate(&self) -> &str {
         self.callers.first().map_or(&self.function, |caller| &caller.function)
     }
 
     /// Describes the waste as a phrase that follows the service's name, such as "compiles regular expressions with 12 % of its CPU time …".
-    /// The phrase contains [`leading_function`](Self::leading_function).
+    /// The phrase contains [`function_to_investigate`](Self::function_to_investigate).
     pub fn summary(&self) -> String {
-        self.describe(&format!(" ({})", format_reading(self.cores, "cores")))
+        self.describe(&format!(" ({})", format_rate_or_amount(self.cores, "cores")))
     }
 
     fn describe(&self, cores: &str) -> String {
@@ -112,7 +112,7 @@ impl Waste {
         let place = match self.callers.first() {
             Some(Caller { function, .. }) if is_garbage => format!("and {function} allocates most"),
             Some(Caller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
-            _ => format!("in {}", self.leading_function()),
+            _ => format!("in {}", self.function_to_investigate()),
         };
         format!("{} with {:.0} % of its CPU time{cores}, {place}", self.title, self.share * 100.0)
     }
@@ -132,7 +132,7 @@ struct Node {
     value: f64,
     /// The nearest function at or above this node that belongs to the service's own code, with its origin and its index in `names`. If the
     /// stack has no such function, a library function is used, because the service may be that library.
-    owner: Option<(Origin, usize)>,
+    owner: Option<(CodeOrigin, usize)>,
 }
 
 /// The cost of the functions that a rule matched, including their callees. It is stored as a total, per matched function, and per caller.
@@ -153,7 +153,7 @@ impl<'a> Calls<'a> {
                 (calls.names.len() - 1, origin_of(text))
             });
             let above = calls.nodes[parent as usize].owner;
-            let is_owner = origin > Origin::Runtime && above.is_none_or(|(nearest, _)| origin >= nearest);
+            let is_owner = origin > CodeOrigin::Runtime && above.is_none_or(|(nearest, _)| origin >= nearest);
             let owner = if is_owner { Some((origin, name)) } else { above };
             let value = value.max(0) as f64;
             calls.nodes.push(Node { parent: parent as usize, name, value, owner });

@@ -1,6 +1,6 @@
 //! The rules of the *watch*, the background job that checks services for regressions, leaks and outliers (docs/design/findings.md).
 //!
-//! Each rule starts from a [`Fleet`], which holds the total cost of each process of a service over time. When a rule needs call stacks, it
+//! Each rule starts from a [`ServiceProcesses`], which holds the total cost of each process of a service over time. When a rule needs call stacks, it
 //! passes a [`ProfileSelection`] to its caller, which reads them. The module `judge` provides the statistical tests for releases, sudden
 //! changes, slow drifts and outliers.
 //!
@@ -17,15 +17,16 @@ mod leak;
 mod outlier;
 
 pub use self::fleet::{
-    CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, StackReader, TimeSpan, Version, name_environment,
+    DeployedVersion, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, StackReader, TimeSpan,
+    USAGE_INTERVAL_MS, environment_name_from_labels,
 };
-pub use self::leak::{LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakSite, LeakVerdict, find_sites};
+pub use self::leak::{DetectableLeaks, LEAK_WINDOW_MS, Leak, LeakCheckPlan, LeakSite, LeakVerdict, find_leak_sites};
 pub use self::outlier::{Outlier, find_outliers};
-pub use self::regression::{Regression, RegressionCause, RegressionCourse, RegressionOnset};
-pub use self::requests::RequestSeries;
-pub use self::search::{HISTORY_MS, JUDGED_AFTER_MS, RegressionSearch, Rollout, RolloutOutcome};
+pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
+pub use self::requests::RequestRateSeries;
+pub use self::search::{REGRESSION_HISTORY_MS, RELEASE_PASS_AGE_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{CostGrowth, FleetUsage, NoVerdictReason};
-pub use crate::judge::subject::Subject;
+pub use crate::judge::subject::MeasuredResource;
 
 #[cfg(test)]
 mod tests;

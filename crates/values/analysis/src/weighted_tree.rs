@@ -6,7 +6,7 @@ mod calls;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::tree::{Tree, TreeView};
 
-pub use self::calls::CallLimits;
+pub use self::calls::CallListLimits;
 use crate::report::{Flamebearer, ScaledTree};
 
 /// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of
@@ -42,7 +42,8 @@ impl WeightedTree {
             self.unit = factor / UNITS_PER_WEIGHT;
         }
         let weight = (factor / self.unit).round() as i128;
-        let units = std::iter::once(0).chain(tree.iter_ids().map(|(_, _, sum)| weight.saturating_mul(sum.into())));
+        let units =
+            std::iter::once(0).chain(tree.iter_with_name_ids().map(|(_, _, sum)| weight.saturating_mul(sum.into())));
         if self.sums.is_empty() {
             self.units = units.collect();
             self.factor = Some(factor);
@@ -50,7 +51,7 @@ impl WeightedTree {
             return;
         }
         self.factor = self.factor.filter(|shared| *shared == factor);
-        let nodes = self.sums.merge_numbered(&tree);
+        let nodes = self.sums.merge_and_map_node_ids(&tree);
         self.units.resize(self.sums.len() + 1, 0);
         for (node, more) in nodes.into_iter().zip(units) {
             self.units[node as usize] = self.units[node as usize].saturating_add(more);
@@ -75,7 +76,7 @@ impl WeightedTree {
     /// Returns a tree of integers, and the factor that converts those integers to the weighted values.
     ///
     /// If all profiles have the same weight, the integers are the plain sums of the stored values.
-    pub fn into_scaled(self) -> (Tree, f64) {
+    pub fn into_integer_tree_and_scale(self) -> (Tree, f64) {
         let total = self.total();
         if self.factor.is_some() || total <= 0.0 {
             return (self.sums, self.factor.unwrap_or(1.0));
@@ -90,14 +91,14 @@ impl WeightedTree {
     }
 }
 
-/// Lays out the result of [`WeightedTree::into_scaled`] as a flame graph of about `max_nodes` nodes.
-pub fn draw_scaled(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledTree {
-    draw_view(&tree.view(max_nodes), scale)
+/// Lays out the result of [`WeightedTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
+pub fn tree_to_flame_graph(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledTree {
+    tree_view_to_flame_graph(&tree.view(max_nodes), scale)
 }
 
 /// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
 /// average.
-pub fn draw_view(view: &TreeView<'_>, scale: f64) -> ScaledTree {
+pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledTree {
     let FlameGraph { names, levels, total, max_self } = FlameGraph::new(view);
     ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
 }
@@ -105,7 +106,7 @@ pub fn draw_view(view: &TreeView<'_>, scale: f64) -> ScaledTree {
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
 /// weight. The integers are small enough to multiply values up to `sum` without overflow. Returns `None` if rounding would then change a
 /// weight by more than 0.05 %.
-pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
+pub fn to_integer_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
     if let [only] = factors {
         return Some((vec![1], *only));
     }
@@ -117,7 +118,7 @@ pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
 /// instead of the bar's width. Rounding then cannot push a bar outside its parent.
-pub fn reduce_ticks(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
+pub fn scale_down_for_javascript(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;
     flamebearer.max_self = 0;

@@ -9,7 +9,7 @@ use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::{lines, truncate_for_error};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 const NS_PER_US: i64 = 1000;
 
@@ -37,7 +37,7 @@ fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
 }
 
 /// Decodes Austin's output into one series per measured quantity, such as time or memory.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
     let mode = match header_value("mode").unwrap_or("wall") {
         "wall" => Mode::Wall,

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use flamelake_model::ProfileId;
-use flamelake_pprof::Tables;
+use flamelake_pprof::ProfileTables;
 use flamelake_pprof::inflate::Inflater;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -15,7 +15,7 @@ use crate::text_type::SuffixProfileType;
 use crate::unpack::{decompress, is_zstd_or_lz4};
 use crate::window::move_into_window;
 use crate::{
-    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, callgrind, cpuprofile, datadog, firefox,
+    DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, austin, callgrind, cpuprofile, datadog, firefox,
     flamebearer, folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope, stackprof, tree,
 };
 
@@ -49,7 +49,7 @@ pub fn decode(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let mut decoded = if content_type.contains(FORM) {
@@ -76,7 +76,7 @@ fn decode_form(
     body: &Bytes,
     content_type: &str,
     stated: Option<Format>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let parts = multipart::parts(content_type, body).map_err(FormatError::Malformed)?;
@@ -94,7 +94,7 @@ fn decode_form(
     if let Some(recording) = file("jfr") {
         let labels = file("labels").filter(|labels| !labels.is_empty());
         let mut inflater = Inflater::default();
-        let labels = labels.map(|labels| inflater.run(labels, limits.bytes_max)).transpose()?;
+        let labels = labels.map(|labels| inflater.decompress(labels, limits.bytes_max)).transpose()?;
         return decode_file(
             recording,
             Some(Format::Jfr),
@@ -141,7 +141,7 @@ fn decode_file(
     body: &Bytes,
     stated: Option<Format>,
     attachments: Attachments<'_>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
@@ -207,7 +207,7 @@ fn read(
     format: Format,
     body: &Bytes,
     attachments: Attachments<'_>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let text = || -> Cow<'_, str> { text(body) };
@@ -262,12 +262,12 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
 }
 
 /// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
-fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<DecodedBody, FormatError> {
+fn stacks_to_series(stacks: Stacks, per_count: i64, source: &IngestQueryParams) -> Result<DecodedBody, FormatError> {
     let (service, kind) = SuffixProfileType::split_suffix_or_cpu(&source.app.app);
     let (head, factor) = kind.head(source, source.period_ns());
     let series = |tables| vec![source.series_from_tables(service, kind.name, &[], tables)];
     Ok(match stacks.into_tables_with_divisor(&head, factor, per_count)? {
         Some(tables) => series(tables).into(),
-        None => DecodedBody { idle: series(Tables::empty(&head)?), ..DecodedBody::default() },
+        None => DecodedBody { idle: series(ProfileTables::empty(&head)?), ..DecodedBody::default() },
     })
 }

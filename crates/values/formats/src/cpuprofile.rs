@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use flamelake_pprof::{DecodeError, Tables};
+use flamelake_pprof::{DecodeError, ProfileTables};
 use serde::Deserialize;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 
@@ -20,7 +20,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 /// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -162,7 +162,7 @@ impl Node<'_> {
 /// Decodes a V8 profile into one series: wall-clock time for a `.cpuprofile`, or memory for a `.heapprofile`.
 pub(crate) fn series(
     body: &[u8],
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
@@ -190,9 +190,9 @@ fn tables(
     file: &File<'_>,
     second: f64,
     bytes: usize,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Option<(&'static str, Tables)>, FormatError> {
+) -> Result<Option<(&'static str, ProfileTables)>, FormatError> {
     let start = file.start_time.map(|at| at.0 * second);
     let end = file.end_time.map(|at| at.0 * second);
     let is_heap = file.nodes.iter().any(|node| node.self_size.is_some());

@@ -1,14 +1,14 @@
 //! Decodes the form that Datadog's profilers send to their agent: an event with tags, and a file for each profile.
 
 use bytes::Bytes;
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::label_name;
 use serde::Deserialize;
 
 use crate::multipart::Part;
 use crate::series::SeriesList;
 use crate::unpack::decompress;
-use crate::{DecodeLimits, DecodedBody, Format, FormatError, RequestParams, pprof};
+use crate::{DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, pprof};
 
 /// Datadog's tag names, each with the label name that it is stored under.
 const RENAMED: [(&str, &str); 4] = [
@@ -53,9 +53,9 @@ pub(crate) fn is_recognised(parts: &[Part]) -> bool {
 /// upload's tags.
 pub(crate) fn series(
     parts: &[Part],
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
-    read: impl Fn(Format, &Bytes, &RequestParams) -> Result<DecodedBody, FormatError>,
+    read: impl Fn(Format, &Bytes, &IngestQueryParams) -> Result<DecodedBody, FormatError>,
 ) -> Result<DecodedBody, FormatError> {
     let event = Event::parse(parts)?;
     let source = add_tags(&event, parts, source.clone())?;
@@ -110,7 +110,7 @@ pub(crate) fn series(
     Ok(DecodedBody { idle, skipped, ..series.into() })
 }
 
-fn add_tags(event: &Event, parts: &[Part], mut source: RequestParams) -> Result<RequestParams, FormatError> {
+fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Result<IngestQueryParams, FormatError> {
     let mut tags = event.tags_profiler.clone();
     for part in parts.iter().filter(|part| part.name == "tags[]") {
         tags.extend([",", &String::from_utf8_lossy(&part.content)]);
@@ -121,7 +121,10 @@ fn add_tags(event: &Event, parts: &[Part], mut source: RequestParams) -> Result<
         )));
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
-        if !name.is_empty() && !Meaning::Noise.has(name) && !DROPPED.iter().any(|start| name.starts_with(start)) {
+        if !name.is_empty()
+            && !LabelMeaning::Noise.is_meaning_of(name)
+            && !DROPPED.iter().any(|start| name.starts_with(start))
+        {
             let name = RENAMED.iter().find(|(tag, _)| *tag == name).map_or(name, |(_, label)| label);
             source.app.labels.insert(name.to_owned(), value.to_owned());
         }

@@ -20,7 +20,7 @@ use crate::series::SeriesList;
 use crate::stacks::Stacks;
 use crate::text::truncate_for_error;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 /// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -41,7 +41,11 @@ struct Measurement<'a> {
 }
 
 /// Decodes a processed Firefox profile into one series per thread name and profile type.
-pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    body: &[u8],
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }

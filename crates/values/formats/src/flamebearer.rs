@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::truncate_for_error;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 const VERSION: u32 = 1;
 
@@ -41,7 +41,11 @@ struct Metadata {
 }
 
 /// Decodes one series, of the type that the document names.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<Vec<PushSeries>, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<Vec<PushSeries>, FormatError> {
     let document: Document = serde_json::from_str(text)
         .map_err(|error| FormatError::malformed(format!("the flamebearer document is not valid: {error}")))?;
     let metadata = document.metadata;
@@ -152,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_timeline_says_when() {
-        let silent = RequestParams { has_time: false, ..source("s") };
+        let silent = IngestQueryParams { has_time: false, ..source("s") };
         let start = silent.from_ns / SECOND_NS - 600;
         let timeline = format!(r#""timeline":{{"startTime":{start},"durationDelta":10,"samples":[1,0,4]}},"metadata""#);
         let taken = |document: &str| {

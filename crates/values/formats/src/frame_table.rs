@@ -1,6 +1,8 @@
 //! Stores each stack frame of a profile once: by name, by position in the source code, or by address in a binary.
 
-use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
+use flamelake_pprof::{
+    DecodeError, FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags,
+};
 use hashbrown::HashMap;
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
@@ -25,7 +27,7 @@ type FunctionKey = (u32, u32, i64, u32);
 /// bits.
 #[derive(Debug)]
 pub(crate) struct FrameTable {
-    pub(crate) tables: TablesBuilder,
+    pub(crate) tables: ProfileTablesBuilder,
     /// The id of each function that has a file or a start line. `lines` maps such a function id and a line number to a frame id.
     functions: Map<FunctionKey, u64>,
     lines: Map<(u64, i64), u32>,
@@ -39,7 +41,7 @@ pub(crate) struct FrameTable {
 impl FrameTable {
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
-            tables: TablesBuilder::new(bytes_max),
+            tables: ProfileTablesBuilder::new(bytes_max),
             functions: Map::default(),
             lines: Map::default(),
             binaries: Map::default(),
@@ -50,14 +52,14 @@ impl FrameTable {
 
     /// Interns a frame by name and returns its id.
     pub(crate) fn intern_name(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        self.tables.location(name, 0).map(|frame| frame as u32)
+        self.tables.intern_location(name, 0).map(|frame| frame as u32)
     }
 
     /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
     pub(crate) fn intern_position(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
         let SourcePosition { function, file, start_line, line } = position;
-        let name = self.tables.text(function.as_bytes())?;
-        let filename = self.tables.text(file.as_bytes())?;
+        let name = self.tables.intern_string(function.as_bytes())?;
+        let filename = self.tables.intern_string(file.as_bytes())?;
         self.intern_function_line(name, filename, start_line, line)
     }
 
@@ -71,8 +73,8 @@ impl FrameTable {
         if column == 0 || position.file.is_empty() {
             return self.intern_position(position);
         }
-        let name = self.tables.text(position.function.as_bytes())?;
-        let filename = self.tables.text(position.file.as_bytes())?;
+        let name = self.tables.intern_string(position.function.as_bytes())?;
+        let filename = self.tables.intern_string(position.file.as_bytes())?;
         self.of_function((name, filename, position.start_line, column), position.line)
     }
 
@@ -82,7 +84,7 @@ impl FrameTable {
         if let Some(known) = self.listed.get(&number) {
             return Ok(*known);
         }
-        let new = self.tables.text(text.as_bytes())?;
+        let new = self.tables.intern_string(text.as_bytes())?;
         self.listed.insert(number, new);
         Ok(new)
     }
@@ -101,7 +103,7 @@ impl FrameTable {
         line: i64,
     ) -> Result<u32, DecodeError> {
         if filename == 0 && start_line == 0 {
-            return self.tables.location_of(name, line).map(|frame| frame as u32);
+            return self.tables.intern_location_by_name_id(name, line).map(|frame| frame as u32);
         }
         self.of_function((name, filename, start_line, 0), line)
     }
@@ -112,7 +114,7 @@ impl FrameTable {
             Some(known) => *known,
             None => {
                 let row = FunctionRow { name, filename, start_line, ..FunctionRow::default() };
-                let new = self.tables.function(row)?;
+                let new = self.tables.add_function(row)?;
                 self.functions.insert(key, new);
                 new
             }
@@ -120,9 +122,9 @@ impl FrameTable {
         if let Some(known) = self.lines.get(&(function, line)) {
             return Ok(*known);
         }
-        let new = self.tables.address(0, 0, std::iter::once((function, line)))? as u32;
+        let new = self.tables.add_location(0, 0, std::iter::once((function, line)))? as u32;
         if column > 0 {
-            self.tables.set_column(column);
+            self.tables.set_last_location_column(column);
         }
         self.lines.insert((function, line), new);
         Ok(new)
@@ -136,7 +138,7 @@ impl FrameTable {
             Some(known) => *known,
             None => {
                 let row = MappingRow { filename, build_id, memory_limit: i64::MAX as u64, ..MappingRow::default() };
-                let new = self.tables.mapping(row, SymbolFlags::default())?;
+                let new = self.tables.add_mapping(row, SymbolFlags::default())?;
                 self.binaries.insert((filename, build_id), new);
                 new
             }
@@ -144,13 +146,13 @@ impl FrameTable {
         if let Some(known) = self.addresses.get(&(mapping, address)) {
             return Ok(*known);
         }
-        let new = self.tables.address(mapping, address, std::iter::empty())? as u32;
+        let new = self.tables.add_location(mapping, address, std::iter::empty())? as u32;
         self.addresses.insert((mapping, address), new);
         Ok(new)
     }
 
     /// Adds the profile's header and returns the finished tables.
-    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
+    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<ProfileTables, DecodeError> {
         if self.binaries.is_empty() {
             return self.tables.finish(head);
         }

@@ -8,7 +8,7 @@
 mod dump;
 mod labels;
 
-use flamelake_model::{is_state, label_name};
+use flamelake_model::{is_snapshot_type, label_name};
 use flamelake_pprof::{DecodeError, ProfileHeader};
 
 use crate::frame_table::SourcePosition;
@@ -16,7 +16,7 @@ use crate::rows::Rows;
 use crate::skipped::SkippedParts;
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams, heap_samples};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams, heap_samples};
 
 /// The kind of a Go text profile, according to its header line.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -91,7 +91,7 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 }
 
 /// Decodes a Go text profile or goroutine dump into one series.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
     let kind = match Kind::of(text) {
@@ -107,13 +107,13 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let tables = rows.finish(&ProfileHeader { time_nanos: source.from_ns, duration_nanos, ..head })?;
     let labels: &[_] = if is_cumulative {
         &[(label_name::DELTA, "true")]
-    } else if is_state(&format!(":{name}")) {
+    } else if is_snapshot_type(&format!(":{name}")) {
         &[]
     } else {
-        &[(label_name::STATES, "*")]
+        &[(label_name::SNAPSHOT_SAMPLE_TYPES, "*")]
     };
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
-    let is_empty = tables.samples() == 0;
+    let is_empty = tables.sample_count() == 0;
     let series =
         vec![source.series_from_tables(service, &name, if is_empty && is_cumulative { &[] } else { labels }, tables)];
     let (series, idle) = if is_empty { (Vec::new(), series) } else { (series, Vec::new()) };

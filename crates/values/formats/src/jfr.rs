@@ -29,7 +29,7 @@ use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::invalid_recording;
 use crate::jfr::schedule::Schedule;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
@@ -39,7 +39,7 @@ pub(crate) use labels_snapshot::LabelsSnapshot;
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     if body.is_empty() {
@@ -75,8 +75,11 @@ pub(crate) fn series(
         has_chunk = true;
         if let Some((time_nanos, duration_nanos)) = schedule.add(&raw) {
             let finished = profiles.take_series(time_nanos, duration_nanos)?;
-            bytes +=
-                finished.iter().flat_map(|one| &one.profiles).map(|one| one.content.bytes() as usize).sum::<usize>();
+            bytes += finished
+                .iter()
+                .flat_map(|one| &one.profiles)
+                .map(|one| one.content.size_bytes() as usize)
+                .sum::<usize>();
             if bytes > bytes_max {
                 return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
             }

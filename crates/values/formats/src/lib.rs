@@ -39,15 +39,15 @@ mod stackprof;
 mod tree;
 
 use flamelake_model::label_name;
-use flamelake_pprof::{DecodeError, ProfileHeader, RejectReason, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables, RejectReason};
 
 pub use app_name::{AppName, quote_label_value};
 pub use body::{declared_format, decode};
 pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, detect_compressed_capture};
 pub use format::Format;
-pub use pprof::{derive_profile_name, is_average};
-pub use series::{Content, DecodedBody, PushSeries, RawProfile};
-pub use text_type::is_type_suffix;
+pub use pprof::{derive_profile_name, is_average_aggregation};
+pub use series::{DecodedBody, ProfileContent, PushSeries, UnvalidatedProfile};
+pub use text_type::is_profile_type_suffix;
 pub use unpack::{decompress, is_compressed};
 
 /// Timestamps below this value are relative to the boot of a machine: no profile predates 2001, and
@@ -97,7 +97,7 @@ impl DecodeLimits {
 
 /// The query parameters of an ingest request, which describe its profile.
 #[derive(Clone, Debug)]
-pub struct RequestParams {
+pub struct IngestQueryParams {
     /// The name of the application, with its labels.
     pub app: AppName,
     /// Start of the profile, in nanoseconds since the Unix epoch.
@@ -114,7 +114,7 @@ pub struct RequestParams {
     pub spy: String,
 }
 
-impl RequestParams {
+impl IngestQueryParams {
     /// The service name in the request. It is used to report a body that could not be decoded.
     pub fn service(&self) -> &str {
         let stated = self.app.labels.get(label_name::SERVICE_NAME).filter(|name| !name.is_empty());
@@ -155,7 +155,13 @@ impl RequestParams {
 
     /// Builds a series with one profile, and gives it the labels of the request. `name` becomes the label `__name__`, and `service` becomes
     /// `service_name` unless the client has set that label. `more` holds additional labels that the file format provides.
-    pub(crate) fn series(&self, service: &str, name: &str, more: &[(&str, &str)], content: Content) -> PushSeries {
+    pub(crate) fn series(
+        &self,
+        service: &str,
+        name: &str,
+        more: &[(&str, &str)],
+        content: ProfileContent,
+    ) -> PushSeries {
         let mut labels: Vec<(String, String)> = self
             .app
             .labels
@@ -172,7 +178,7 @@ impl RequestParams {
             labels.retain(|(name, _)| name != label_name::SERVICE_NAME);
             labels.push((label_name::SERVICE_NAME.to_owned(), service.to_owned()));
         }
-        PushSeries { labels, profiles: vec![RawProfile { content, id: String::new() }] }
+        PushSeries { labels, profiles: vec![UnvalidatedProfile { content, id: String::new() }] }
     }
 
     /// Like [`series`](Self::series), for decoded tables. If the client sets `service_name`, the
@@ -182,9 +188,9 @@ impl RequestParams {
         app: &str,
         name: &str,
         more: &[(&str, &str)],
-        tables: Tables,
+        tables: ProfileTables,
     ) -> PushSeries {
-        let mut series = self.series(app, name, more, Content::Tables(Box::new(tables)));
+        let mut series = self.series(app, name, more, ProfileContent::Tables(Box::new(tables)));
         let has = |wanted: &str| self.app.labels.get(wanted).is_some_and(|value| !value.is_empty());
         if has(label_name::SERVICE_NAME) && !has("app_name") {
             series.labels.push(("app_name".to_owned(), app.to_owned()));

@@ -163,7 +163,7 @@ mod tests {
     fn fuzz_multipart() {
         let corpus =
             [b"--b1\r\nContent-Disposition: form-data; name=\"a\"; filename=\"f\"\r\n\r\none\r\n--b1--\r\n".to_vec()];
-        flamelake_testkit::fuzz::run("multipart", &corpus, |input| {
+        flamelake_testkit::fuzz::fuzz_with_mutations("multipart", &corpus, |input| {
             let body = Bytes::copy_from_slice(input);
             let _ = parts(TYPE, &body);
             let _ = parts(&String::from_utf8_lossy(input), &body);

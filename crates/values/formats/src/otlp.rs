@@ -24,7 +24,7 @@ pub use self::budget::MemoryBudget;
 use self::check::check;
 use self::layout::{Evidence, Layout};
 use self::wire::{Export, Profile};
-pub use self::wire::{ExportResponse, PartialSuccess, RawExport};
+pub use self::wire::{ExportResponse, PartialSuccess, UndecodedExportRequest};
 use crate::DecodedBody;
 
 /// Decodes all profiles of an OTLP request. `is_newest` is true if a header of the request declares the newest version of the OTLP profiles
@@ -33,7 +33,7 @@ use crate::DecodedBody;
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.
 pub fn decode(
-    raw: &RawExport,
+    raw: &UndecodedExportRequest,
     is_newest: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
@@ -45,7 +45,7 @@ pub fn decode(
 
 /// Decodes the request in the version of the OTLP schema that it declares, or that its fields indicate. If the version is unclear, 1.10 and
 /// 1.9 are tried. If both fail, the error for 1.10 is returned.
-fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<Export, String> {
+fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudget) -> Result<Export, String> {
     if raw.resource_profiles.is_empty() {
         return Err("the request has no resource profiles".to_owned());
     }
@@ -77,7 +77,7 @@ fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<
 ///
 /// A request's dictionary contains only attributes that are used. If no mapping, location or profile refers to some attribute, a sample
 /// must refer to it, so the request is 1.10.
-fn decode_ambiguous(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+fn decode_ambiguous(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
     match decode_newest(raw, budget) {
         Ok(export) if are_attributes_used_elsewhere(&export) => older::v1_9(raw, budget).or(Ok(export)),
         Ok(export) => Ok(export),
@@ -102,7 +102,7 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
     referenced.iter().skip(1).all(|referenced| *referenced)
 }
 
-fn decode_newest(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+fn decode_newest(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = raw
         .dictionary
         .clone()

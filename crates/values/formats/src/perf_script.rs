@@ -14,7 +14,7 @@ use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 /// Maximum number of event kinds in one file.
 const KINDS_MAX: usize = 100;
@@ -63,7 +63,7 @@ struct EventStacks {
 }
 
 /// Decodes the output of `perf script` into separate series for each kind of event, such as `cycles` or `cpu-clock`.
-pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
     let mut skipped = SkippedParts::default();
     let mut odd = 0_usize;
@@ -146,7 +146,7 @@ fn measures(
     events: Stacks,
     periods: Option<Stacks>,
     period_ns: Option<i64>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
 ) -> Result<Vec<Measure>, FormatError> {
     let cpu = SuffixProfileType::from_suffix("cpu")?;
     match (event.rsplit('/').next().unwrap_or(event), periods) {

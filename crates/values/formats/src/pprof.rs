@@ -5,14 +5,14 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::{is_state, label_name};
+use flamelake_model::{is_snapshot_type, label_name};
 use flamelake_pprof::inflate::Inflater;
-use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
+use flamelake_pprof::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
 use flamelake_pprof::{DecodeError, FieldValue, append_field, sanitise_type_part};
 use serde::Deserialize;
 
-use crate::{Content, PushSeries};
-use crate::{DecodeLimits, FormatError, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams};
+use crate::{ProfileContent, PushSeries};
 
 /// The end of the year 1970. Earlier timestamps are treated as missing.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
@@ -42,7 +42,7 @@ pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
 }
 
 /// Whether an `aggregation` setting means that values are averaged over time instead of summed.
-pub fn is_average(aggregation: &str) -> bool {
+pub fn is_average_aggregation(aggregation: &str) -> bool {
     ["average", "avg"].iter().any(|word| aggregation.eq_ignore_ascii_case(word))
 }
 
@@ -64,21 +64,21 @@ pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) ->
 }
 
 fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
-    ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.or_foreign(message))
+    ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.with_detected_format(message))
 }
 
 /// Turns a pprof, gzip or plain, into a series. `None` if the body is empty.
 pub(crate) fn series(
     body: &[u8],
     types: Option<&SampleTypes>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Option<PushSeries>, FormatError> {
     if body.is_empty() {
         return Ok(None);
     }
     let mut inflater = Inflater::default();
-    let message = inflater.run(body, limits.bytes_max)?;
+    let message = inflater.decompress(body, limits.bytes_max)?;
     let parts = parts(message)?;
     let name = parts.name(types);
     let mut message =
@@ -92,10 +92,12 @@ pub(crate) fn series(
     if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
         append_field(&mut message, 10, FieldValue::Int(source.duration_ns() as u64));
     }
-    let mut declared =
-        vec![(label_name::STATES, states.as_str()), (label_name::DELTA, if is_cumulative { "true" } else { "" })];
+    let mut declared = vec![
+        (label_name::SNAPSHOT_SAMPLE_TYPES, states.as_str()),
+        (label_name::DELTA, if is_cumulative { "true" } else { "" }),
+    ];
     declared.retain(|(_, value)| !value.is_empty());
-    Ok(Some(source.series(&source.app.app, &name, &declared, Content::Pprof(message.into()))))
+    Ok(Some(source.series(&source.app.app, &name, &declared, ProfileContent::Pprof(message.into()))))
 }
 
 /// How the values of a profile must be aggregated, as declared by the client.
@@ -127,7 +129,7 @@ struct Function {
 }
 
 /// Reads the varint fields 1 to 4 of a message, indexed by field number.
-fn numbers(mut message: Reader<'_>) -> Result<[u64; 5], Fault> {
+fn numbers(mut message: ProtobufReader<'_>) -> Result<[u64; 5], ProtobufErrorMessage> {
     let mut numbers = [0; 5];
     while !message.is_empty() {
         match message.tag()? {
@@ -139,19 +141,19 @@ fn numbers(mut message: Reader<'_>) -> Result<[u64; 5], Fault> {
 }
 
 impl<'a> ProfileFields<'a> {
-    fn read(message: &'a [u8]) -> Result<Self, Fault> {
+    fn read(message: &'a [u8]) -> Result<Self, ProtobufErrorMessage> {
         let mut parts = Self::default();
-        let mut reader = Reader::new(message);
+        let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             match reader.tag()? {
-                (1, BYTES) => parts.sample_types.push(numbers(reader.message(BYTES)?)?[1]),
-                (4, BYTES) => parts.location_ids.push(numbers(reader.message(BYTES)?)?[1]),
+                (1, BYTES) => parts.sample_types.push(numbers(reader.nested_message(BYTES)?)?[1]),
+                (4, BYTES) => parts.location_ids.push(numbers(reader.nested_message(BYTES)?)?[1]),
                 (5, BYTES) => {
-                    let [_, id, name, _, filename] = numbers(reader.message(BYTES)?)?;
+                    let [_, id, name, _, filename] = numbers(reader.nested_message(BYTES)?)?;
                     parts.functions.push(Function { id, name, filename });
                 }
                 (6, BYTES) => parts.texts.push(reader.bytes()?),
-                (11, BYTES) => parts.period_type = numbers(reader.message(BYTES)?)?[1],
+                (11, BYTES) => parts.period_type = numbers(reader.nested_message(BYTES)?)?[1],
                 (9, VARINT) => parts.time_ns = reader.varint()? as i64,
                 (10, VARINT) => parts.duration_ns = reader.varint()? as i64,
                 (field, wire) => reader.skip(field, wire)?,
@@ -175,15 +177,15 @@ impl<'a> ProfileFields<'a> {
         known.or(shown.last().copied()).unwrap_or_default().replace('-', "_")
     }
 
-    fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &RequestParams) -> Declarations {
+    fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &IngestQueryParams) -> Declarations {
         let mut is_cumulative = source.app.labels.get(label_name::DELTA).is_some_and(|delta| delta == "true");
         let mut states = Vec::new();
         for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
             let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };
-            if declared.aggregation.as_deref().is_some_and(is_average) {
+            if declared.aggregation.as_deref().is_some_and(is_average_aggregation) {
                 states.push(sanitise_type_part(&kind).into_owned());
             } else {
-                is_cumulative |= declared.cumulative == Some(true) && !is_state(&format!("{name}:{kind}"));
+                is_cumulative |= declared.cumulative == Some(true) && !is_snapshot_type(&format!("{name}:{kind}"));
             }
         }
         Declarations { states: states.join(":"), is_cumulative }
@@ -195,7 +197,7 @@ impl<'a> ProfileFields<'a> {
         types: Option<&SampleTypes>,
         spy: &str,
         bytes_max: usize,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Vec<u8>, ProtobufErrorMessage> {
         let dotnet = spy == "dotnetspy" || (spy == "unknown" && types.is_some_and(|t| t.contains_key("inuse-space")));
         let ids = dotnet
             && self.functions.len() == self.location_ids.len()
@@ -254,17 +256,17 @@ struct Repair<'a> {
 }
 
 impl Repair<'_> {
-    fn run(&self, message: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+    fn run(&self, message: &[u8], bytes_max: usize) -> Result<Vec<u8>, ProtobufErrorMessage> {
         let mut out = Vec::with_capacity(message.len() + message.len() / 4);
         let mut texts = AppendedStrings::after(self.parts.texts.len());
         let mut functions = 0;
-        let mut reader = Reader::new(message);
+        let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             let start = reader.rest;
             match reader.tag()? {
                 (1, BYTES) if self.dashes => {
                     let part = reader.bytes()?;
-                    let text = self.parts.text(numbers(Reader::new(part))?[1]);
+                    let text = self.parts.text(numbers(ProtobufReader::new(part))?[1]);
                     let text: Vec<u8> = text.iter().map(|byte| if *byte == b'-' { b'_' } else { *byte }).collect();
                     append_field(&mut out, 1, FieldValue::Bytes(&with_field(part, 1, texts.number(text))));
                 }

@@ -12,7 +12,7 @@ use flamelake_model::SECOND_NS;
 use self::marshal::{Document, Value};
 use crate::call_graph::{Call, CallGraph, ESTIMATED_LABEL, Function};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 /// Whether a file looks like pstats: it begins with a marshalled dictionary that is empty, or whose
 /// first key is a tuple of three items.
@@ -24,7 +24,7 @@ pub(crate) fn is_recognised(body: &[u8]) -> bool {
 /// unless the request specifies CPU time.
 pub(crate) fn series(
     body: &[u8],
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Vec<PushSeries>, FormatError> {
     let document = marshal::read(body).map_err(not_pstats)?;

@@ -81,7 +81,7 @@ pub(crate) fn fuzz(format: Format, start: &str, more: &[&[u8]]) {
     names.dedup();
     let small = names.into_iter().map(file).filter(|file| file.len() < 4096);
     let corpus: Vec<Vec<u8>> = small.chain(more.iter().map(|input| input.to_vec())).collect();
-    fuzz::run(format.name(), &corpus, |input| {
+    fuzz::fuzz_with_mutations(format.name(), &corpus, |input| {
         let _ = decode(&Bytes::copy_from_slice(input), "", Some(format), &source("s"), limits());
     });
 }

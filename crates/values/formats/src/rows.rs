@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_pprof::{DecodeError, ProfileHeader, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables};
 
 use crate::DecodeLimits;
 use crate::frame_table::FrameTable;
@@ -27,7 +27,7 @@ impl Rows {
 
     /// Interns the name and value of a label.
     pub(crate) fn label(&mut self, name: &str, value: &str) -> Result<Label, DecodeError> {
-        Ok((self.frames.tables.text(name.as_bytes())?, self.frames.tables.text(value.as_bytes())?))
+        Ok((self.frames.tables.intern_string(name.as_bytes())?, self.frames.tables.intern_string(value.as_bytes())?))
     }
 
     /// Adds a stack, leaf first. All calls must pass the same number of values.
@@ -47,12 +47,12 @@ impl Rows {
         if samples >= self.samples_max {
             return Err(DecodeError::TooManySamples { samples: samples + 1, limit: self.samples_max });
         }
-        self.frames.tables.sample(key.0.iter().copied().map(u64::from), values, key.1.iter().copied())?;
+        self.frames.tables.add_sample(key.0.iter().copied().map(u64::from), values, key.1.iter().copied())?;
         self.known.insert(key, samples);
         Ok(())
     }
 
-    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
+    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<ProfileTables, DecodeError> {
         self.frames.finish(head)
     }
 }

@@ -1,7 +1,7 @@
 //! The result of decoding any format: series of profiles that have not been validated yet.
 
 use bytes::Bytes;
-use flamelake_pprof::{DecodeError, Tables};
+use flamelake_pprof::{DecodeError, ProfileTables};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::DecodeLimits;
@@ -46,7 +46,7 @@ impl SeriesList {
     }
 
     pub(crate) fn push(&mut self, series: PushSeries) -> Result<(), DecodeError> {
-        self.bytes += series.profiles.iter().map(|profile| profile.content.bytes()).sum::<u64>();
+        self.bytes += series.profiles.iter().map(|profile| profile.content.size_bytes()).sum::<u64>();
         self.series.push(series);
         if self.bytes > self.bytes_max as u64 { Err(DecodeError::TooLarge { limit: self.bytes_max }) } else { Ok(()) }
     }
@@ -64,7 +64,7 @@ pub struct PushSeries {
     /// The labels as sent. They may be unsorted, repeated or empty.
     pub labels: Vec<(String, String)>,
     /// The profiles of the series. Each is stored separately.
-    pub profiles: Vec<RawProfile>,
+    pub profiles: Vec<UnvalidatedProfile>,
 }
 
 impl PushSeries {
@@ -76,29 +76,29 @@ impl PushSeries {
 
 /// A profile as received, before validation.
 #[derive(Clone, Debug, Default)]
-pub struct RawProfile {
+pub struct UnvalidatedProfile {
     /// The profile's data.
-    pub content: Content,
+    pub content: ProfileContent,
     /// The client's id for the profile. It can be any text, or empty.
     pub id: String,
 }
 
 /// The data of a pushed profile: either pprof bytes, or tables that were decoded from another format.
 #[derive(Clone, Debug)]
-pub enum Content {
+pub enum ProfileContent {
     /// A pprof message, gzip or plain.
     Pprof(Bytes),
     /// A profile that was decoded from a format other than pprof, as in-memory tables of samples and symbols.
-    Tables(Box<Tables>),
+    Tables(Box<ProfileTables>),
 }
 
-impl Default for Content {
+impl Default for ProfileContent {
     fn default() -> Self {
         Self::Pprof(Bytes::new())
     }
 }
 
-impl Content {
+impl ProfileContent {
     /// Converts to a pprof message, which stays gzipped if it arrived that way.
     pub fn into_pprof(self) -> Bytes {
         match self {
@@ -109,10 +109,10 @@ impl Content {
 
     /// Returns the profile's size in bytes. For pprof, it is the size as sent. For another format, it is the estimated size after
     /// conversion to pprof.
-    pub fn bytes(&self) -> u64 {
+    pub fn size_bytes(&self) -> u64 {
         match self {
             Self::Pprof(bytes) => bytes.len() as u64,
-            Self::Tables(tables) => tables.bytes() as u64,
+            Self::Tables(tables) => tables.estimated_pprof_bytes() as u64,
         }
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::unnamed_frame;
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::name_unsymbolised_frame;
 
 use super::tests::{frames, limits, source};
 use crate::{DecodedBody, PushSeries};
@@ -15,7 +15,7 @@ pub(crate) fn render(series: &[PushSeries]) -> String {
     series.iter().map(one).collect()
 }
 
-fn render_frame(series: &PushSeries, frame: &Frame) -> String {
+fn render_frame(series: &PushSeries, frame: &ProfileFrame) -> String {
     let text = |at: u32| frame.strings.get(at);
     let profile_name = series.label("profile_name");
     let kind = frame.sample_types[0];
@@ -54,7 +54,7 @@ pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<Stri
             let leaf = &frame.locations[frame.stack(*stack)[0] as usize];
             let function = match frame.location_lines(leaf).first() {
                 Some(line) => text(frame.functions[line.function as usize].name).to_owned(),
-                None => unnamed_frame(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),
+                None => name_unsymbolised_frame(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),
             };
             for (kind, value) in frame.sample_types.iter().zip(values).filter(|(_, value)| **value != 0) {
                 let kind = format!("{}:{}:{}", text(frame.name), text(kind.kind), text(kind.unit));

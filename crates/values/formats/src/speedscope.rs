@@ -18,7 +18,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{NO_STACK, ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
@@ -120,7 +120,7 @@ struct Measure {
 impl Measure {
     /// Chooses the profile type from the unit in the file. `stated` is the type that the request gives as a suffix of the application name.
     /// It is used only if its unit matches the file's.
-    fn of(unit: &str, stated: Option<SuffixProfileType>, source: &RequestParams) -> Result<Self, FormatError> {
+    fn of(unit: &str, stated: Option<SuffixProfileType>, source: &IngestQueryParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
@@ -147,7 +147,7 @@ impl Measure {
     }
 
     /// The profile's header. Its period is 0 if the weights are durations.
-    fn head(&self, source: &RequestParams) -> ProfileHeader {
+    fn head(&self, source: &IngestQueryParams) -> ProfileHeader {
         if !self.timed {
             return self.kind.head(source, source.period_ns()).0;
         }
@@ -195,7 +195,7 @@ impl Timing {
     }
 
     /// Overrides the header's period, time and duration wherever the file provides them.
-    fn apply_to(self, head: &mut ProfileHeader, source: &RequestParams) {
+    fn apply_to(self, head: &mut ProfileHeader, source: &IngestQueryParams) {
         let Self { period, start, end } = self;
         head.period = period.max(head.period);
         head.time_nanos = source.start_and_duration(start, end).0;
@@ -206,7 +206,7 @@ impl Timing {
 /// Decodes one series per distinct profile name and type, which usually means one per thread.
 pub(crate) fn series(
     body: &[u8],
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {

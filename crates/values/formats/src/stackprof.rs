@@ -14,7 +14,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -103,7 +103,7 @@ impl Frame<'_> {
 /// Decodes a stackprof file into one series. The file's `mode` determines the profile type.
 pub(crate) fn series(
     body: &[u8],
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Vec<PushSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
@@ -127,7 +127,7 @@ fn not_stackprof(error: impl fmt::Display) -> FormatError {
 }
 
 /// Returns the profile's name, its header, and the value of one sample.
-fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, ProfileHeader, f64), FormatError> {
+fn measure(file: &File<'_>, source: &IngestQueryParams) -> Result<(&'static str, ProfileHeader, f64), FormatError> {
     let interval = file.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0);
     let time = |kind: &str| {
         let kind = SuffixProfileType::from_suffix(kind)?;

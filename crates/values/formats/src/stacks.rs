@@ -1,6 +1,6 @@
 //! A tree of stack frames with one value per stack. Equal stacks are merged as they are added.
 
-use flamelake_pprof::{DecodeError, ProfileHeader, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables};
 use hashbrown::HashMap;
 
 use crate::frame_table::{FrameTable, SourcePosition};
@@ -29,7 +29,7 @@ struct Node {
     value: i64,
 }
 
-/// Accumulates stacks and converts them to [`Tables`]. It enforces the limits for the resulting profile while it grows, so its memory is
+/// Accumulates stacks and converts them to [`ProfileTables`]. It enforces the limits for the resulting profile while it grows, so its memory is
 /// bounded too.
 #[derive(Debug)]
 pub(crate) struct Stacks {
@@ -159,7 +159,7 @@ impl Stacks {
     }
 
     /// Converts the stacks to the tables of a profile, multiplying each value by `factor`. Returns `None` if there are no stacks.
-    pub(crate) fn into_tables(self, head: &ProfileHeader, factor: i64) -> Result<Option<Tables>, FormatError> {
+    pub(crate) fn into_tables(self, head: &ProfileHeader, factor: i64) -> Result<Option<ProfileTables>, FormatError> {
         self.into_tables_with_divisor(head, factor, 1)
     }
 
@@ -170,7 +170,7 @@ impl Stacks {
         head: &ProfileHeader,
         factor: i64,
         parts: i64,
-    ) -> Result<Option<Tables>, FormatError> {
+    ) -> Result<Option<ProfileTables>, FormatError> {
         if self.stacks == 0 {
             return Ok(None);
         }
@@ -198,7 +198,7 @@ impl Stacks {
                 left_over = exact - whole * i128::from(parts);
                 i64::try_from(whole).unwrap_or(i64::MAX)
             };
-            self.frames.tables.sample(stack.iter().copied(), &[value], std::iter::empty())?;
+            self.frames.tables.add_sample(stack.iter().copied(), &[value], std::iter::empty())?;
         }
         Ok(Some(self.frames.finish(head)?))
     }

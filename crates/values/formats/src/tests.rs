@@ -1,21 +1,21 @@
 //! Tests that span several formats, and a fuzz target for each decoder.
 
 use bytes::Bytes;
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{Decoder, ProfileLimits, Tables};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::{ProfileDecoder, ProfileLimits, ProfileTables};
 use flamelake_testkit::fuzz;
 
 use super::app_name::AppName;
 use super::stacks::Stacks;
 use super::text::text;
 use super::text_type::SuffixProfileType;
-use super::{DecodeLimits, FormatError, RequestParams, folded, jfr, pprof, speedscope, tree};
+use super::{DecodeLimits, FormatError, IngestQueryParams, folded, jfr, pprof, speedscope, tree};
 use crate::{Format, PushSeries, decode};
 
-pub(crate) fn source(name: &str) -> RequestParams {
+pub(crate) fn source(name: &str) -> IngestQueryParams {
     let app = AppName::parse(name).unwrap();
     let from_ns = 1_795_359_600_000_000_000;
-    RequestParams {
+    IngestQueryParams {
         app,
         from_ns,
         until_ns: 0,
@@ -45,11 +45,11 @@ fn small() -> DecodeLimits {
 }
 
 /// Runs a series through the whole pprof decoder and returns its frames.
-pub(crate) fn frames(series: &PushSeries) -> Vec<Frame> {
+pub(crate) fn frames(series: &PushSeries) -> Vec<ProfileFrame> {
     let limits = ProfileLimits { now_ns: 1_795_359_600_000_000_000, ..ProfileLimits::default() };
     let id = flamelake_model::ProfileId([1; 16]);
     let pprof = series.profiles[0].content.clone().into_pprof();
-    Decoder::new().frames(&pprof, &series.labels, &limits, id).unwrap()
+    ProfileDecoder::new().decode_to_profile_frames(&pprof, &series.labels, &limits, id).unwrap()
 }
 
 fn label<'a>(series: &'a PushSeries, name: &str) -> &'a str {
@@ -66,7 +66,7 @@ fn pprof_of(stacks: Result<Stacks, FormatError>) -> Result<usize, FormatError> {
     let source = source("a.cpu");
     let (_, kind) = SuffixProfileType::split_suffix_or_cpu("a.cpu");
     let (head, factor) = kind.head(&source, source.period_ns());
-    Ok(stacks?.into_tables(&head, factor)?.map_or(0, |tables| tables.bytes()))
+    Ok(stacks?.into_tables(&head, factor)?.map_or(0, |tables| tables.estimated_pprof_bytes()))
 }
 
 fn same(a: Result<Stacks, FormatError>, b: Result<Stacks, FormatError>) {
@@ -131,7 +131,7 @@ fn a_text_becomes_a_series_that_the_push_path_takes() {
 
 #[test]
 fn the_clients_own_service_name_wins() {
-    let series = source("my.app{service_name=s}").series_from_tables("my.app", "memory", &[], Tables::default());
+    let series = source("my.app{service_name=s}").series_from_tables("my.app", "memory", &[], ProfileTables::default());
     assert_eq!((label(&series, "service_name"), label(&series, "app_name")), ("s", "my.app"));
 }
 
@@ -163,7 +163,7 @@ fn speedscope_profiles_are_series() {
 }
 
 fn cpu() -> Vec<u8> {
-    flamelake_testkit::ProfileBuilder::cpu().stack("a;b", &[1]).plain()
+    flamelake_testkit::ProfileBuilder::cpu().stack("a;b", &[1]).encode_uncompressed()
 }
 
 #[test]
@@ -203,13 +203,13 @@ fn a_config_names_the_profile() {
     assert!(pprof::sample_types(b"[1").is_err());
 }
 
-fn spied(spy: &str) -> RequestParams {
-    RequestParams { spy: spy.to_owned(), ..source("a.b") }
+fn spied(spy: &str) -> IngestQueryParams {
+    IngestQueryParams { spy: spy.to_owned(), ..source("a.b") }
 }
 
 #[test]
 fn fuzz_folded() {
-    fuzz::run("folded", &[b"a;b 1\na;c 2\n\nx\n".to_vec()], |input| {
+    fuzz::fuzz_with_mutations("folded", &[b"a;b 1\na;c 2\n\nx\n".to_vec()], |input| {
         let text = text(input);
         let _ = pprof_of(parse_folded(&text, limits()));
         let _ = pprof_of(folded::parse_lines(&text, small()));
@@ -218,7 +218,7 @@ fn fuzz_folded() {
 
 #[test]
 fn fuzz_tree() {
-    fuzz::run("tree", &[TREE.to_vec()], |input| {
+    fuzz::fuzz_with_mutations("tree", &[TREE.to_vec()], |input| {
         let _ = pprof_of(tree::tree(input, limits()));
         let _ = pprof_of(tree::tree(input, small()));
     });
@@ -226,7 +226,7 @@ fn fuzz_tree() {
 
 #[test]
 fn fuzz_trie() {
-    fuzz::run("trie", &[TRIE.to_vec()], |input| {
+    fuzz::fuzz_with_mutations("trie", &[TRIE.to_vec()], |input| {
         let _ = pprof_of(tree::trie(input, limits()));
         let _ = pprof_of(tree::trie(input, small()));
     });
@@ -234,7 +234,7 @@ fn fuzz_trie() {
 
 #[test]
 fn fuzz_speedscope() {
-    fuzz::run("speedscope", &[SPEEDSCOPE.as_bytes().to_vec()], |input| {
+    fuzz::fuzz_with_mutations("speedscope", &[SPEEDSCOPE.as_bytes().to_vec()], |input| {
         let _ = speedscope::series(input, &source("x.cpu"), limits());
     });
 }
@@ -242,7 +242,7 @@ fn fuzz_speedscope() {
 #[test]
 fn fuzz_pprof_repairs() {
     let types = pprof::sample_types(br#"{"inuse-space":{}}"#).unwrap();
-    fuzz::run("pprof_repairs", &[cpu()], |input| {
+    fuzz::fuzz_with_mutations("pprof_repairs", &[cpu()], |input| {
         for spy in ["pyspy", "rbspy", "dotnetspy", "unknown"] {
             let _ = pprof::series(input, Some(&types), &spied(spy), limits());
         }
@@ -251,14 +251,14 @@ fn fuzz_pprof_repairs() {
 
 #[test]
 fn fuzz_jfr() {
-    fuzz::run("jfr", &[jfr::fixture::recording()], |input| {
+    fuzz::fuzz_with_mutations("jfr", &[jfr::fixture::recording()], |input| {
         let _ = jfr::series(input, None, &source("a"), limits());
     });
 }
 
 #[test]
 fn fuzz_labels_snapshot() {
-    fuzz::run("labels_snapshot", &[jfr::fixture::LABELS.to_vec()], |input| {
+    fuzz::fuzz_with_mutations("labels_snapshot", &[jfr::fixture::LABELS.to_vec()], |input| {
         let _ = jfr::LabelsSnapshot::parse(input);
     });
 }

@@ -3,7 +3,7 @@
 
 use flamelake_pprof::ProfileHeader;
 
-use crate::{FormatError, RequestParams};
+use crate::{FormatError, IngestQueryParams};
 
 /// The profile type that is selected by a suffix of the application name, such as `cpu` in `shop.cpu`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -63,7 +63,7 @@ impl SuffixProfileType {
 
     /// Returns the profile's header, and the factor by which its values must be multiplied. For a profile that measures time, `scale` is
     /// the number of nanoseconds that one sample represents.
-    pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHeader, i64) {
+    pub(crate) fn head(self, source: &IngestQueryParams, scale: Option<i64>) -> (ProfileHeader, i64) {
         let sample_types = vec![(self.kind.to_owned(), self.unit.to_owned())];
         let mut head = ProfileHeader { sample_types, ..source.head() };
         let Some((scaled, period)) = self.scaled.zip(scale) else { return (head, 1) };
@@ -75,13 +75,13 @@ impl SuffixProfileType {
 
     /// Returns the profile header for times that were measured exactly rather than sampled, and so
     /// have no sampling period.
-    pub(crate) fn exact_head(self, source: &RequestParams) -> ProfileHeader {
+    pub(crate) fn exact_head(self, source: &IngestQueryParams) -> ProfileHeader {
         ProfileHeader { period: 0, ..self.head(source, Some(1)).0 }
     }
 }
 
 /// Whether a word is a known type suffix, such as `cpu` or `inuse_space`.
-pub fn is_type_suffix(word: &str) -> bool {
+pub fn is_profile_type_suffix(word: &str) -> bool {
     SuffixProfileType::from_suffix(word).is_ok()
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Both consist of records `varint(len) name varint(value) varint(children)` in pre-order.
 
-use flamelake_pprof::reader::Reader;
+use flamelake_pprof::reader::ProtobufReader;
 
 use crate::stacks::{ROOT, Stacks};
 use crate::{DecodeLimits, Format, FormatError};
@@ -19,7 +19,7 @@ struct Record<'a> {
     children: u64,
 }
 
-fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<Record<'a>, FormatError> {
+fn record<'a>(reader: &mut ProtobufReader<'a>, limits: Option<DecodeLimits>) -> Result<Record<'a>, FormatError> {
     let fault = |what| FormatError::malformed(format!("the body is not valid in the format `tree` or `trie`: {what}"));
     let length = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.name_bytes_max as u64).filter(|max| length > *max) {
@@ -37,7 +37,7 @@ fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<R
 /// Decodes the format `tree`, in which each node is a frame. The root's value and any bytes after the last node are ignored.
 pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, body.len());
-    let mut reader = Reader::new(body);
+    let mut reader = ProtobufReader::new(body);
     if reader.is_empty() {
         return Ok(stacks);
     }
@@ -76,7 +76,7 @@ struct OpenNode {
 /// name. The key of a node that has a value is a folded stack. Input that ends early is accepted if it ends between two nodes.
 pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, body.len());
-    let mut reader = Reader::new(body);
+    let mut reader = ProtobufReader::new(body);
     let mut looked_up = 0_usize;
     let mut child = |stacks: &mut Stacks, node: u32, frame: &[u8]| {
         looked_up = looked_up.saturating_add(frame.len());
@@ -132,7 +132,7 @@ fn value(value: u64) -> i64 {
 /// Returns the format `tree` or `trie` if the whole body consists of valid records of these formats. Both have the same record layout, but
 /// only the names in a trie contain the frame separator `;`.
 pub(crate) fn format(body: &[u8]) -> Option<Format> {
-    let mut reader = Reader::new(body);
+    let mut reader = ProtobufReader::new(body);
     let mut open = 1_u64;
     let mut has_separator = false;
     while open > 0 {

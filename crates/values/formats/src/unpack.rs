@@ -35,7 +35,7 @@ pub fn decompress(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> 
             return Err(FormatError::malformed("the file has more than three layers of compression"));
         }
         plain = match codec {
-            Codec::Gzip => Bytes::copy_from_slice(Inflater::default().run(&plain, bytes_max)?),
+            Codec::Gzip => Bytes::copy_from_slice(Inflater::default().decompress(&plain, bytes_max)?),
             codec => codec.unpack(&plain, bytes_max)?,
         };
     }

@@ -6,18 +6,18 @@
 //! recording as a whole.
 
 use flamelake_model::describe_duration;
-use flamelake_pprof::Tables;
+use flamelake_pprof::ProfileTables;
 
-use crate::{Content, DecodeLimits, DecodedBody};
+use crate::{DecodeLimits, DecodedBody, ProfileContent};
 
 /// Shifts the timestamps of profiles that are too old or too far in the future, and adds a warning. Profiles that arrived as pprof are not
 /// shifted, so ingestion rejects them later.
 pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: DecodeLimits) {
     let profiles = decoded.series.iter_mut().chain(&mut decoded.idle).flat_map(|series| &mut series.profiles);
-    let (mut all, ids): (Vec<&mut Tables>, Vec<&mut String>) = profiles
+    let (mut all, ids): (Vec<&mut ProfileTables>, Vec<&mut String>) = profiles
         .filter_map(|profile| match &mut profile.content {
-            Content::Tables(tables) => Some((&mut **tables, &mut profile.id)),
-            Content::Pprof(_) => None,
+            ProfileContent::Tables(tables) => Some((&mut **tables, &mut profile.id)),
+            ProfileContent::Pprof(_) => None,
         })
         .unzip();
     let starts = || all.iter().map(|tables| tables.time_ns());
@@ -79,12 +79,12 @@ mod tests {
                 duration_nanos,
                 ..ProfileHeader::default()
             };
-            source.series_from_tables("a", "process_cpu", &[], Tables::empty(&head).unwrap())
+            source.series_from_tables("a", "process_cpu", &[], ProfileTables::empty(&head).unwrap())
         });
         let mut decoded = DecodedBody::from(series.collect::<Vec<_>>());
         move_into_window(&mut decoded, source.from_ns, limits());
         let ages = decoded.series.iter().map(|series| {
-            let Content::Tables(tables) = &series.profiles[0].content else { panic!("tables") };
+            let ProfileContent::Tables(tables) = &series.profiles[0].content else { panic!("tables") };
             assert_eq!(tables.duration_ns(), duration_nanos);
             (source.from_ns - tables.time_ns()) / (60 * SECOND_NS)
         });

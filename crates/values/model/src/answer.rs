@@ -2,16 +2,16 @@
 
 /// A result that may be incomplete.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answer<T> {
+pub struct AnswerWithExclusions<T> {
     /// The result itself.
     pub value: T,
     /// Names of damaged or unreachable data that the result does not contain. Empty: the result is complete.
     pub excluded: Vec<String>,
 }
 
-impl<T> Answer<T> {
+impl<T> AnswerWithExclusions<T> {
     /// Converts the result and keeps the list of missing data.
-    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Answer<U> {
-        Answer { value: change(self.value), excluded: self.excluded }
+    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> AnswerWithExclusions<U> {
+        AnswerWithExclusions { value: change(self.value), excluded: self.excluded }
     }
 }

@@ -3,33 +3,33 @@
 //!
 //! Rates and averages are computed from this information (docs/design/queries.md#rates-and-averages). A month has too many pushes to send
 //! them all to the querier, so they are summarised. Time is divided into *cells* of a fixed length. Two pushes of a process share a summary
-//! if they are in the same cell and no gap of more than [`SILENCE_MAX_MS`] separates them. The summaries therefore depend only on the
+//! if they are in the same cell and no gap of more than [`CONTINUOUS_PROFILING_GAP_MAX_MS`] separates them. The summaries therefore depend only on the
 //! pushes, not on where they are stored.
 
-use crate::process::SampleLabels;
+use crate::process::SampleLabelNames;
 use crate::selection::Selection;
 use crate::sorted::merge_sorted;
 use crate::{Labels, ProfileId};
 
 /// A gap of up to this length between two profiles of a process still counts as continuous profiling. Only a longer gap can count as a
 /// pause.
-pub const SILENCE_MAX_MS: i64 = 120_000;
+pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 
 /// The label that marks a *pool*: a set of continuously profiled processes of one service that is reported as a single process.
 ///
 /// The label's value is the pool's weight times 1,000,000. The weight is the time that the profiles represent, divided by the time that
 /// they measured. For example, it is 1 if there are no gaps between the profiles.
-pub const POOL_LABEL: &str = "__pool__";
-/// The factor by which the weight of a pool (several processes that are reported as one) is multiplied to get the value of [`POOL_LABEL`].
+pub const PROCESS_POOL_LABEL: &str = "__pool__";
+/// The factor by which the weight of a pool (several processes that are reported as one) is multiplied to get the value of [`PROCESS_POOL_LABEL`].
 /// A weight of 1 is stored as 1,000,000.
-pub const POOL_UNIT: f64 = 1e6;
+pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
-pub type Group = Vec<Option<String>>;
+pub type GroupByValues = Vec<Option<String>>;
 
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
-pub struct CoverageQuery {
+pub struct PushCoverageQuery {
     /// The profiles to sum. A matcher on a sample label, such as a thread name, affects only the sums. A push whose samples do not match is
     /// still listed, with a sum of 0.
     pub selection: Selection,
@@ -42,8 +42,8 @@ pub struct CoverageQuery {
     pub cell_ms: i64,
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
-    pub sample_labels: SampleLabels,
-    /// Whether the continuously profiled processes of a service may be reported as a single process, called a [pool](POOL_LABEL). Applies
+    pub sample_labels: SampleLabelNames,
+    /// Whether the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL). Applies
     /// only if the query selects and groups by service alone.
     pub may_pool: bool,
 }
@@ -84,9 +84,9 @@ impl PushSummary {
     /// Merges `next` into this summary, and returns whether it did. They are merged if both begin in the same time cell (an aligned
     /// interval of `cell_ms`) and no long gap separates them. `next` must not begin before this summary.
     #[inline]
-    pub fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
+    pub fn try_merge_next(&mut self, next: &Self, cell_ms: i64) -> bool {
         let belongs = next.first_ms.abs_diff(self.first_ms) < (cell_ms - self.first_ms.rem_euclid(cell_ms)) as u64
-            && next.first_ms <= self.end_ms.saturating_add(SILENCE_MAX_MS);
+            && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
             self.end_ms = self.end_ms.max(next.end_ms);
@@ -100,38 +100,38 @@ impl PushSummary {
 
 /// Sorts push summaries by time. Merges those that begin in the same time cell (an aligned interval of `cell_ms`) and have no long gap
 /// between them.
-pub fn join_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
+pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
-    summaries.dedup_by(|next, summary| summary.absorb(next, cell_ms));
+    summaries.dedup_by(|next, summary| summary.try_merge_next(next, cell_ms));
 }
 
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
 pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i64) {
-    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
+    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, cell_ms)) {
         summaries.push(push);
     }
 }
 
 /// Returns the index of the summary that includes the push at `time_ms`. The summaries must already be sorted and merged.
-pub fn find_summary(summaries: &[PushSummary], time_ms: i64) -> usize {
+pub fn find_summary_index(summaries: &[PushSummary], time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
 /// The sums of one process's sample values for one combination of group-by label values, with one sum per push summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSums {
+pub struct GroupSumsByPushSummary {
     /// The values of the group-by labels.
-    pub group: Group,
+    pub group: GroupByValues,
     /// Pairs `(index of a push summary, sum)`, sorted by index. The sum covers this group's sample values in the pushes of that summary,
     /// and wraps on overflow. A summary is omitted if none of its selected series belongs to the group.
     pub sums: Vec<(u32, i64)>,
 }
 
-impl GroupSums {
+impl GroupSumsByPushSummary {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn normalise(sums: &mut Vec<(u32, i64)>) {
+    pub fn sort_and_combine(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -145,31 +145,31 @@ impl GroupSums {
 
 /// The pushes of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProcessCoverage {
-    /// The labels that identify the process, as returned by [`SampleLabels::process_of`].
+pub struct ProcessPushCoverage {
+    /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels_of`].
     pub labels: Labels,
     /// The summaries of the process's pushes, joined where possible and sorted by time. Never empty.
     pub summaries: Vec<PushSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
-    pub groups: Vec<GroupSums>,
+    pub groups: Vec<GroupSumsByPushSummary>,
 }
 
-impl ProcessCoverage {
+impl ProcessPushCoverage {
     fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
 
     fn merge(&mut self, mut other: Self, cell_ms: i64) {
         let mut summaries = [&self.summaries[..], &other.summaries[..]].concat();
-        join_summaries(&mut summaries, cell_ms);
+        merge_adjacent_summaries(&mut summaries, cell_ms);
         self.renumber(&summaries);
         other.renumber(&summaries);
-        let by_group = |left: &GroupSums, right: &GroupSums| left.group.cmp(&right.group);
+        let by_group = |left: &GroupSumsByPushSummary, right: &GroupSumsByPushSummary| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| GroupSums::normalise(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| GroupSumsByPushSummary::sort_and_combine(&mut group.sums));
         self.summaries = summaries;
     }
 
@@ -177,34 +177,34 @@ impl ProcessCoverage {
     /// the merged summary.
     fn renumber(&mut self, joined: &[PushSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
-            *summary = find_summary(joined, self.summaries[*summary as usize].first_ms) as u32;
+            *summary = find_summary_index(joined, self.summaries[*summary as usize].first_ms) as u32;
         }
     }
 }
 
-/// The result of a [`CoverageQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
+/// The result of a [`PushCoverageQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Coverage {
+pub struct PushCoverage {
     /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is copied from the
     /// query.
     pub cell_ms: i64,
     /// Labels that turned out to describe individual samples, but that the query did not list as such. Processes cannot be identified
     /// correctly without them. If there are any, the other fields are empty, and the query must be repeated with these labels added.
-    pub new_sample_labels: SampleLabels,
+    pub new_sample_labels: SampleLabelNames,
     /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its profile
     /// type implies this, or its client declared it.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
-    pub processes: Vec<ProcessCoverage>,
+    pub processes: Vec<ProcessPushCoverage>,
 }
 
-impl Coverage {
+impl PushCoverage {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
     pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
     pub fn new(cell_ms: i64) -> Self {
-        Self { cell_ms, new_sample_labels: SampleLabels::default(), has_states: false, processes: Vec::new() }
+        Self { cell_ms, new_sample_labels: SampleLabelNames::default(), has_states: false, processes: Vec::new() }
     }
 
     /// Merges another partial result. The order of the parts does not matter.
@@ -218,7 +218,7 @@ impl Coverage {
         self.has_states |= part.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
-        let by_labels = |left: &ProcessCoverage, right: &ProcessCoverage| left.labels.cmp(&right.labels);
+        let by_labels = |left: &ProcessPushCoverage, right: &ProcessPushCoverage| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, part.processes, by_labels, |process, other| {
             process.merge(other, cell_ms);
             true
@@ -228,7 +228,7 @@ impl Coverage {
     /// Counts the data points of the result, for checking it against the size limit. For each process, it takes the number of push
     /// summaries or the number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
-        self.processes.iter().map(ProcessCoverage::count_points).sum()
+        self.processes.iter().map(ProcessPushCoverage::count_points).sum()
     }
 }
 
@@ -241,15 +241,15 @@ mod tests {
     const CELL_MS: i64 = 600_000;
 
     /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
-    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> Coverage {
-        let mut all = Coverage::new(CELL_MS);
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushCoverage {
+        let mut all = PushCoverage::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
-            let process = ProcessCoverage {
+            let process = ProcessPushCoverage {
                 labels: Labels::default(),
                 summaries: vec![PushSummary::from_push(time * 1000, duration * 1_000_000_000)],
-                groups: vec![GroupSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+                groups: vec![GroupSumsByPushSummary { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
-            all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });
+            all.merge(PushCoverage { processes: vec![process], ..PushCoverage::new(CELL_MS) });
         }
         all
     }
@@ -271,7 +271,7 @@ mod tests {
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
             sorted.sort_unstable();
-            let mut merged = Coverage::new(CELL_MS);
+            let mut merged = PushCoverage::new(CELL_MS);
             for source in 0..3 {
                 merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
             }

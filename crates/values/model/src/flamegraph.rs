@@ -1,6 +1,6 @@
 //! Lays out a truncated tree as the levels of bars in a flame graph (docs/compatibility/query.md#flame-graph-encoding).
 
-use crate::tree::{Bar, Drawable, OTHER, TreeView};
+use crate::tree::{Bar, Drawable, TRUNCATED_NODE_NAME, TreeView};
 
 /// The name of the virtual root.
 const TOTAL: &str = "total";
@@ -136,7 +136,7 @@ impl<T> NameTable<T> {
         };
         let index = match name {
             _ if name.is_empty() || name == TOTAL.as_bytes() => 0,
-            _ if name == OTHER.as_bytes() => *self.other.get_or_insert_with(push),
+            _ if name == TRUNCATED_NODE_NAME.as_bytes() => *self.other.get_or_insert_with(push),
             _ => push(),
         };
         if self.known.len() <= label_id {

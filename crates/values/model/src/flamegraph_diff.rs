@@ -3,7 +3,7 @@
 
 use crate::StatusError;
 use crate::flamegraph::NameTable;
-use crate::tree::{DrawnNodes, Label, ROOT, Tree, truncation_threshold};
+use crate::tree::{DrawnNodes, Label, ROOT_NODE, Tree, truncation_threshold};
 
 /// A differential flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl FlameGraphDiff {
     /// negative.
     pub fn new(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Result<Self, StatusError> {
         let mut union = Tree::default();
-        let sides = [left, right].map(|side| (union.merge_numbered(side), side.values()));
+        let sides = [left, right].map(|side| (union.merge_and_map_node_ids(side), side.values()));
         let values = sides.map(|(own, values)| {
             let mut placed = vec![0; union.len() + 1];
             own.iter().zip(values).for_each(|(at, value)| placed[*at as usize] = value);
@@ -80,8 +80,8 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
         sides: [0, 1].map(|side| Side { total: totals[side][at as usize], value: values[side][at as usize] }),
         children: 0..0,
     };
-    let mut bars = vec![bar(ROOT)];
-    let mut sources = vec![Some(ROOT)];
+    let mut bars = vec![bar(ROOT_NODE)];
+    let mut sources = vec![Some(ROOT_NODE)];
     let mut at = 0;
     while at < bars.len() {
         let start = bars.len();

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use crate::java_name;
-use crate::package::is_script;
+use crate::package::is_script_file;
 
 /// The parts of a frame name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl<'a> FrameName<'a> {
         };
         let placed = bracketed().or_else(appended).and_then(|(function, place)| {
             let (file, line) = split_line(place);
-            let is_file = is_script(file) || file.starts_with("<frozen ") || file == "<string>";
+            let is_file = is_script_file(file) || file.starts_with("<frozen ") || file == "<string>";
             (is_file && !function.trim_end().is_empty()).then(|| (function.trim_end(), file, line))
         });
         let (function, file, line) = placed.unwrap_or((name, "", 0));

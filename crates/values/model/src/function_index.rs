@@ -17,7 +17,7 @@ const FILES_MAX: usize = 8;
 
 /// A validated search for functions by name.
 #[derive(Clone, Debug)]
-pub struct FunctionIndexQuery {
+pub struct FunctionSearchQuery {
     /// The series and time range to search.
     pub selection: Selection,
     /// The pattern that function names must match.
@@ -66,7 +66,7 @@ impl FunctionOccurrence {
 /// A partial result that is over the second limit is not an error, because earlier names from other partial results may displace its last
 /// names. Only the final result can be rejected as too large.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FunctionIndex {
+pub struct FunctionSearchResult {
     functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
     limit: usize,
     /// Number of (function, service) pairs.
@@ -76,7 +76,7 @@ pub struct FunctionIndex {
     pub more: bool,
 }
 
-impl FunctionIndex {
+impl FunctionSearchResult {
     /// Creates an empty index for at most `limit` functions.
     pub fn new(limit: usize) -> Self {
         Self::with_occurrence_limit(limit, FUNCTION_OCCURRENCES_MAX)
@@ -99,7 +99,7 @@ impl FunctionIndex {
 
     /// Whether the index has room for a function with this name, given that it keeps the alphabetically first names. If not, this also sets
     /// the flag `more`.
-    pub fn admits(&mut self, name: &str) -> bool {
+    pub fn check_room_for(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
         self.more |= is_beyond;
@@ -108,7 +108,7 @@ impl FunctionIndex {
 
     /// Adds an occurrence of a function in a service. If the index is then too large, the alphabetically last names are removed.
     pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
-        if !self.admits(name) {
+        if !self.check_room_for(name) {
             return;
         }
         let places = self.functions.entry(name.to_owned()).or_default();
@@ -150,8 +150,8 @@ impl FunctionIndex {
 mod tests {
     use super::*;
 
-    fn part(limit: usize, places: &[(&str, &str, i64)]) -> FunctionIndex {
-        let mut index = FunctionIndex::new(limit);
+    fn part(limit: usize, places: &[(&str, &str, i64)]) -> FunctionSearchResult {
+        let mut index = FunctionSearchResult::new(limit);
         for (name, service, at) in places {
             let place = FunctionOccurrence {
                 profile_types: BTreeSet::from([format!("type{at}")]),
@@ -164,7 +164,7 @@ mod tests {
         index
     }
 
-    fn text(index: &FunctionIndex) -> String {
+    fn text(index: &FunctionSearchResult) -> String {
         let place = |(service, place): (&String, &FunctionOccurrence)| {
             format!("{service} {}..{} {} types", place.first.0, place.last.0, place.profile_types.len())
         };
@@ -184,7 +184,7 @@ mod tests {
         ];
         let expected = "a: s 9..9 1 types; b: s 4..5 2 types, t 3..3 1 types; more";
         for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
-            let mut all = FunctionIndex::new(2);
+            let mut all = FunctionSearchResult::new(2);
             order.into_iter().for_each(|at| all.merge(parts[at].clone()));
             assert_eq!(text(&all), expected);
             assert_eq!(all.count_occurrences(), 3);

@@ -20,7 +20,7 @@ pub const FUNCTION_POINTS_MAX: usize = 2_000_000;
 
 /// The functions that a query selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FunctionMatch {
+pub enum FunctionSelector {
     /// Every function.
     All,
     /// The functions with exactly these names.
@@ -29,9 +29,9 @@ pub enum FunctionMatch {
     Regex(FunctionRegex),
 }
 
-impl FunctionMatch {
+impl FunctionSelector {
     /// Whether no function is selected, as in a query that needs only the totals.
-    pub fn is_none(&self) -> bool {
+    pub fn selects_nothing(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
 
@@ -54,7 +54,7 @@ pub struct FunctionSeriesQuery {
     /// The samples to count.
     pub filter: SampleFilter,
     /// The functions that get their own series. The overall totals also include the functions that are not selected.
-    pub functions: FunctionMatch,
+    pub functions: FunctionSelector,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
     /// Bucket width in milliseconds, at least 1. Buckets are those of [`TimeSeriesQuery`](crate::query::TimeSeriesQuery).
@@ -63,14 +63,14 @@ pub struct FunctionSeriesQuery {
 
 impl FunctionSeriesQuery {
     /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`.
-    pub fn last_point(&self) -> TimestampMs {
+    pub fn last_point_time(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 
     /// Returns a query that reads the same profiles as this one, but sums them into a single time bucket.
     #[must_use]
-    pub fn in_one_bucket(&self) -> Self {
-        let last = self.last_point();
+    pub fn with_single_bucket(&self) -> Self {
+        let last = self.last_point_time();
         let length = last.0.saturating_sub(self.selection.range.start().0);
         self.over(last, last, length.saturating_add(self.step_ms))
     }
@@ -81,7 +81,7 @@ impl FunctionSeriesQuery {
     /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
     /// is left out.
     #[must_use]
-    pub fn in_range(&self, step_ms: i64) -> Self {
+    pub fn with_buckets_inside_range(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         let length = end.0.saturating_sub(start.0).max(1);
@@ -92,7 +92,7 @@ impl FunctionSeriesQuery {
 
     /// A query for exactly the profiles of the range, in a single bucket.
     #[must_use]
-    pub fn over_whole_range(&self) -> Self {
+    pub fn with_range_as_single_bucket(&self) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         self.clipped(end, end.0.saturating_sub(start.0).max(1))
@@ -101,7 +101,7 @@ impl FunctionSeriesQuery {
     /// Returns a query for exactly the profiles of the range, in buckets `[t, t + step)` that start at multiples of `step_ms`. The
     /// timestamp of a point is the last millisecond of its bucket.
     #[must_use]
-    pub fn in_steps(&self, step_ms: i64) -> Self {
+    pub fn with_aligned_buckets(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start().0;
         let step_ms = step_ms.max(1);
         self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
@@ -112,7 +112,7 @@ impl FunctionSeriesQuery {
     ///
     /// A query whose start equals its end is returned unchanged, because it can only mean the one bucket that ends at that time.
     #[must_use]
-    pub fn covering_range(&self) -> Self {
+    pub fn with_buckets_clipped_to_range(&self) -> Self {
         let range = self.selection.range;
         if range.start() == range.end() { self.clone() } else { self.clipped(range.start(), self.step_ms) }
     }
@@ -348,7 +348,7 @@ mod tests {
         let query = |start, end, step_ms| FunctionSeriesQuery {
             selection: Selection { profile_type: None, selector: Selector::all(), range: range(start, end) },
             filter: SampleFilter::default(),
-            functions: FunctionMatch::All,
+            functions: FunctionSelector::All,
             group_by: Vec::new(),
             step_ms,
         };
@@ -357,28 +357,35 @@ mod tests {
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).in_one_bucket()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).in_one_bucket().last_point(), TimestampMs(130));
-        assert_eq!(text(query(100, 135, 7).in_range(10)), "105..135 by 10");
-        assert_eq!(text(query(100, 135, 7).in_range(i64::MAX)), "100..135 by 35");
-        assert_eq!(text(query(100, 100, 7).in_range(5)), "99..100 by 1");
-        let points = |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point().0, text(query));
-        assert_eq!(points(query(100, 135, 10).covering_range()), (100, 140, "100..135 by 10".to_owned()));
-        assert_eq!(points(query(100, 130, 10).covering_range()), (100, 130, "100..130 by 10".to_owned()));
-        assert_eq!(points(query(100, 100, 10).covering_range()), (100, 100, "90..100 by 10".to_owned()));
-        assert_eq!(points(query(103, 130, 7).in_steps(10)), (109, 139, "103..130 by 10".to_owned()));
-        assert_eq!(points(query(103, 103, 7).over_whole_range()), (103, 103, "103..103 by 1".to_owned()));
+        assert_eq!(text(query(100, 135, 10).with_single_bucket()), "90..130 by 40");
+        assert_eq!(query(100, 135, 10).with_single_bucket().last_point_time(), TimestampMs(130));
+        assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(10)), "105..135 by 10");
+        assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(i64::MAX)), "100..135 by 35");
+        assert_eq!(text(query(100, 100, 7).with_buckets_inside_range(5)), "99..100 by 1");
+        let points =
+            |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point_time().0, text(query));
+        assert_eq!(
+            points(query(100, 135, 10).with_buckets_clipped_to_range()),
+            (100, 140, "100..135 by 10".to_owned())
+        );
+        assert_eq!(
+            points(query(100, 130, 10).with_buckets_clipped_to_range()),
+            (100, 130, "100..130 by 10".to_owned())
+        );
+        assert_eq!(points(query(100, 100, 10).with_buckets_clipped_to_range()), (100, 100, "90..100 by 10".to_owned()));
+        assert_eq!(points(query(103, 130, 7).with_aligned_buckets(10)), (109, 139, "103..130 by 10".to_owned()));
+        assert_eq!(points(query(103, 103, 7).with_range_as_single_bucket()), (103, 103, "103..103 by 1".to_owned()));
     }
 
     #[test]
     fn functions_match_by_their_whole_names() {
-        let names = FunctionMatch::Names(["a.b".to_owned()].into());
-        let regex = FunctionMatch::Regex(FunctionRegex::new(r"a\..*").unwrap());
+        let names = FunctionSelector::Names(["a.b".to_owned()].into());
+        let regex = FunctionSelector::Regex(FunctionRegex::new(r"a\..*").unwrap());
         for (name, by_name, by_regex) in [("a.b", true, true), ("a.bc", false, true), ("xa.b", false, false)] {
             assert_eq!((names.matches(name), regex.matches(name)), (by_name, by_regex), "{name}");
-            assert!(FunctionMatch::All.matches(name));
+            assert!(FunctionSelector::All.matches(name));
         }
-        assert!(!FunctionMatch::Names(BTreeSet::new()).matches(""));
+        assert!(!FunctionSelector::Names(BTreeSet::new()).matches(""));
         assert!(FunctionRegex::new("(").is_err());
     }
 

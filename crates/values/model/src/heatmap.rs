@@ -10,11 +10,11 @@ use crate::selection::Selection;
 use crate::{Labels, ProfileId, TimestampNs};
 
 /// Maximum number of dots (individual profiles or spans) in one heatmap result.
-pub const DOTS_MAX: usize = 1_000_000;
+pub const HEATMAP_DOTS_MAX: usize = 1_000_000;
 
 /// Whether each dot of a heatmap represents a profile or a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DotKind {
+pub enum HeatmapDotKind {
     /// The total of one profile.
     Profile,
     /// A dot is the sum of one span's samples within one profile. It is placed at the time of that profile.
@@ -33,7 +33,7 @@ pub struct HeatmapQuery {
     /// start+step, …`.
     pub step_ms: i64,
     /// Whether dots are profiles or spans.
-    pub kind: DotKind,
+    pub kind: HeatmapDotKind,
     /// If true, each dot (a profile or span) carries the labels of its series, so that they can be shown when the dot is returned as an
     /// exemplar.
     pub labels: bool,
@@ -42,7 +42,7 @@ pub struct HeatmapQuery {
 /// Identifies a heatmap dot (a profile or span) among those with the same group-by label values. Dots with equal keys are summed when
 /// partial results are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct DotKey {
+pub struct HeatmapDotKey {
     /// When the profile was taken.
     pub time: TimestampNs,
     /// The profile's id. All zero if the dot represents a span.
@@ -56,9 +56,9 @@ pub struct DotKey {
 
 /// One profile or span in a heatmap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dot {
+pub struct HeatmapDot {
     /// The time and the ids that identify this profile or span.
-    pub key: DotKey,
+    pub key: HeatmapDotKey,
     /// Wrapping sum of the dot's sample values.
     pub value: i64,
     /// The labels that are the same in all series that contribute to this profile or span, except the group-by labels. Empty unless the
@@ -66,7 +66,7 @@ pub struct Dot {
     pub labels: Labels,
 }
 
-impl Dot {
+impl HeatmapDot {
     /// Adds the value that another partial result has for the same profile or span.
     pub fn add(&mut self, piece: &Self) {
         self.value = self.value.wrapping_add(piece.value);
@@ -82,12 +82,12 @@ pub struct HeatmapDots {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// The dots of the group. Never empty.
-    pub dots: Vec<Dot>,
+    pub dots: Vec<HeatmapDot>,
 }
 
 /// Merges partial results into one list, sorted by group. The order of the parts does not matter.
 pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDots>>) -> Vec<HeatmapDots> {
-    let mut groups: BTreeMap<Vec<Option<String>>, Vec<Dot>> = BTreeMap::new();
+    let mut groups: BTreeMap<Vec<Option<String>>, Vec<HeatmapDot>> = BTreeMap::new();
     for part in parts.into_iter().flatten() {
         groups.entry(part.group).or_default().extend(part.dots);
     }
@@ -100,7 +100,7 @@ pub fn count_dots(parts: &[HeatmapDots]) -> usize {
 }
 
 /// Sorts dots by key and sums those with equal keys.
-fn sum_by_key(mut dots: Vec<Dot>) -> Vec<Dot> {
+fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
     // The dots of each partial result are already sorted, and the stable sort is fast on a concatenation of sorted lists.
     dots.sort_by_key(|dot| dot.key);
     dots.dedup_by(|piece, dot| {
@@ -118,8 +118,13 @@ mod tests {
     use super::*;
 
     fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDots {
-        let dot = |&(at, id, value, pod): &(i64, u8, i64, &str)| Dot {
-            key: DotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
+        let dot = |&(at, id, value, pod): &(i64, u8, i64, &str)| HeatmapDot {
+            key: HeatmapDotKey {
+                time: TimestampNs(at),
+                profile_id: ProfileId([id; 16]),
+                span_id: 0,
+                trace_id: [0; 16],
+            },
             value,
             labels: Labels::from_pairs([("pod", pod), ("zone", "z")]),
         };

@@ -30,7 +30,7 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
         return (name.into(), line);
     }
     let mut stable = String::new();
-    write_class(class, &mut stable);
+    write_normalised_class_name(class, &mut stable);
     (if stable == class { name.into() } else { (stable + method).into() }, line)
 }
 
@@ -51,7 +51,7 @@ fn split_line(name: &str) -> Option<(&str, i64)> {
 }
 
 /// Appends a class name to `out`, without the addresses and counters that differ between runs.
-pub fn write_class(name: &str, out: &mut String) {
+pub fn write_normalised_class_name(name: &str, out: &mut String) {
     let plain = without_address(name);
     let is_hidden = plain.len() < name.len();
     // Fast path: most names do not end in a digit and have at most one `$`, which introduces an inner class.
@@ -234,7 +234,7 @@ mod tests {
             ("1234", "1234"),
         ] {
             let mut written = String::new();
-            write_class(name, &mut written);
+            write_normalised_class_name(name, &mut written);
             assert_eq!(written, expected, "{name}");
         }
     }

@@ -7,7 +7,7 @@ use crate::Labels;
 
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
+pub enum LabelMeaning {
     /// The version or build of the running program.
     Version,
     /// The deployment environment, such as production.
@@ -39,21 +39,21 @@ pub enum Meaning {
     Noise,
 }
 
-use Meaning::{
+use LabelMeaning::{
     Cluster, Container, Detail, Environment, Host, Instance, Namespace, Noise, Pod, ProcessId, Profiler, Region,
     ThreadId, Version,
 };
 
-impl Meaning {
+impl LabelMeaning {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const DEPLOYMENT_SCOPES: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const DEPLOYMENT_LOCATION_MEANINGS: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
-    pub const PROCESS_NAMES: [Self; 3] = [Pod, Instance, Host];
+    pub const PROCESS_NAME_MEANINGS: [Self; 3] = [Pod, Instance, Host];
 
     /// The label names with this meaning, in order of preference. A name with dots is also listed in its sanitised form with underscores.
     #[rustfmt::skip]
-    pub const fn names(self) -> &'static [&'static str] {
+    pub const fn label_names(self) -> &'static [&'static str] {
         match self {
             Version => &[
                 "service.version", "service_version", "version", "service_git_ref", "app_version", "app.kubernetes.io/version",
@@ -81,18 +81,18 @@ impl Meaning {
     }
 
     /// Whether a label has this meaning.
-    pub fn has(self, name: &str) -> bool {
-        self.names().contains(&name)
+    pub fn is_meaning_of(self, name: &str) -> bool {
+        self.label_names().contains(&name)
     }
 
     /// Returns the value of the most preferred label in `labels` that has this meaning.
-    pub fn find(self, labels: &Labels) -> Option<&str> {
-        self.names().iter().find_map(|name| labels.get(name))
+    pub fn find_label_value(self, labels: &Labels) -> Option<&str> {
+        self.label_names().iter().find_map(|name| labels.get(name))
     }
 
     /// Lists the label names of several meanings, in the order of `meanings`.
-    pub fn list_names(meanings: &[Self]) -> impl Iterator<Item = &'static str> {
-        meanings.iter().flat_map(|meaning| meaning.names()).copied()
+    pub fn list_label_names(meanings: &[Self]) -> impl Iterator<Item = &'static str> {
+        meanings.iter().flat_map(|meaning| meaning.label_names()).copied()
     }
 }
 
@@ -102,10 +102,13 @@ mod tests {
 
     #[test]
     fn the_web_ui_has_the_same_names() {
-        let filters =
-            [&[Version][..], &[Region, Cluster, Namespace, Environment, Container], &Meaning::PROCESS_NAMES].concat();
-        let lists =
-            serde_json::json!({"version": Version.names(), "filters": Vec::from_iter(Meaning::list_names(&filters))});
+        let filters = [
+            &[Version][..],
+            &[Region, Cluster, Namespace, Environment, Container],
+            &LabelMeaning::PROCESS_NAME_MEANINGS,
+        ]
+        .concat();
+        let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(LabelMeaning::list_label_names(&filters))});
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json");
         let text = format!("{lists}\n");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {

@@ -14,9 +14,9 @@ pub mod label_name {
     /// The five-part profile type id, set by the server.
     pub const PROFILE_TYPE: &str = "__profile_type__";
     /// The sample type of a profile, such as `cpu`.
-    pub const TYPE: &str = "__type__";
+    pub const SAMPLE_TYPE: &str = "__type__";
     /// The unit of a profile's sample values, such as `nanoseconds`.
-    pub const UNIT: &str = "__unit__";
+    pub const SAMPLE_UNIT: &str = "__unit__";
     /// The type of a profile's sampling period, such as `cpu`.
     pub const PERIOD_TYPE: &str = "__period_type__";
     /// The unit of a profile's sampling period, such as `nanoseconds`.
@@ -26,24 +26,24 @@ pub mod label_name {
     /// `true` on profiles that arrived through OTLP.
     pub const OTEL: &str = "__otel__";
     /// A label that some clients send as an ordering hint. The server accepts and removes it.
-    pub const ORDER: &str = "__order__";
+    pub const ORDER_HINT: &str = "__order__";
     /// Session id of an agent.
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that a sampling rule dropped, and of which only the totals are stored, without stacks.
-    pub const SAMPLED: &str = "__sampled__";
+    pub const STRIPPED_BY_SAMPLING: &str = "__sampled__";
     /// Names the sampling rule under which a profile was kept, when only a share of the profiles is stored. Clients see it as an
     /// annotation, not as a label.
-    pub const SAMPLED_BY: &str = "__sampled_by__";
+    pub const SAMPLING_RULE: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
-    pub const EMPTY: &str = "__empty__";
+    pub const EMPTY_PROFILE_TYPE: &str = "__empty__";
     /// The sample types that a client declares to be states (snapshots, such as memory in use), separated by colons, or `*` for all. Hidden
     /// from clients.
-    pub const STATES: &str = "__states__";
+    pub const SNAPSHOT_SAMPLE_TYPES: &str = "__states__";
     /// `true` if the stacks of a series are estimates, because the profiler recorded only the costs between direct callers and callees.
-    pub const ESTIMATED: &str = "__estimated__";
+    pub const ESTIMATED_STACKS: &str = "__estimated__";
     /// Marks a series of [hourly sums](crate::hourly), which combine the profiles of many processes. The value is the time that those
     /// profiles represent, in percent of the time that they measured. Hidden from clients.
-    pub const HOURLY: &str = "__hourly__";
+    pub const HOURLY_SUM_WEIGHT: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";
     /// The SDK that sent the profile. Used for language detection.
@@ -168,7 +168,7 @@ pub struct LabelInterner(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomStat
 
 impl LabelInterner {
     /// Builds a label set like [`Labels::from_pairs`], but with interned strings.
-    pub fn labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
+    pub fn intern_labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
         let mut builder = LabelsBuilder::default();
         for (name, value) in pairs {
             builder.set_with(name, value, |text| Arc::clone(self.0.get_or_insert_with(text, |text| Arc::from(text))));
@@ -255,8 +255,8 @@ mod tests {
     fn sets_with_shared_texts_equal_the_others() {
         let mut texts = LabelInterner::default();
         let pairs = [("b", "1"), ("a", "2"), ("b", "3"), ("c", "")];
-        let first = texts.labels(pairs);
-        let second = texts.labels([("a", "9")]);
+        let first = texts.intern_labels(pairs);
+        let second = texts.intern_labels([("a", "9")]);
         assert_eq!(first, Labels::from_pairs(pairs));
         assert!(Arc::ptr_eq(&first.as_slice()[0].name, &second.as_slice()[0].name));
     }

@@ -59,12 +59,12 @@ struct LaterLife {
 impl TenantLives {
     /// Returns the current life of a tenant name: its use since the last removal, if there was one. Store new data under this life.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
-        TenantLife { tenant: tenant.clone(), number: self.number(tenant) }
+        TenantLife { tenant: tenant.clone(), number: self.current_life_number(tenant) }
     }
 
     /// Returns the number of the [current](Self::current) life (use) of a tenant name. It is 0 if no tenant with this name has ever been
     /// removed.
-    pub fn number(&self, tenant: &TenantId) -> u64 {
+    pub fn current_life_number(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).number
     }
 
@@ -82,8 +82,8 @@ impl TenantLives {
     }
 
     /// Records the number of a tenant name's current life, which is how many tenants with this name have been removed.
-    pub fn set(&self, tenant: &TenantId, number: u64) {
-        if self.number(tenant) != number {
+    pub fn set_life_number(&self, tenant: &TenantId, number: u64) {
+        if self.current_life_number(tenant) != number {
             let Known { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
             let life = later.entry(tenant.clone()).or_default();
             *life = LaterLife { number, endings: life.endings + u64::from(*is_complete) };
@@ -92,7 +92,7 @@ impl TenantLives {
 
     /// Records that the removals from before this process started have been loaded. From now on, each change of a name's life number counts
     /// as a newly observed removal.
-    pub fn mark_complete(&self) {
+    pub fn mark_initial_load_done(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }
 
@@ -110,11 +110,11 @@ mod tests {
         let lives = TenantLives::default();
         let tenant = TenantId::parse("acme").unwrap();
         assert_eq!(lives.current(&tenant).to_string(), "acme");
-        lives.set(&tenant, 2);
-        lives.mark_complete();
-        lives.set(&tenant, 2);
+        lives.set_life_number(&tenant, 2);
+        lives.mark_initial_load_done();
+        lives.set_life_number(&tenant, 2);
         assert_eq!((TenantLife::parse("acme@2"), lives.count_removals(&tenant)), (Some(lives.current(&tenant)), 0));
-        lives.set(&tenant, 3);
+        lives.set_life_number(&tenant, 3);
         assert_eq!((&*lives.current(&tenant).to_string(), lives.count_removals(&tenant)), ("acme@3", 1));
     }
 }

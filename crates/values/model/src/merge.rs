@@ -5,22 +5,22 @@
 //! final result.
 //!
 //! Merging only adds items. A partial result that exceeds a limit is therefore rejected at once, with the error that the final result would
-//! get. The exception is [`FunctionIndex`], which can shrink, so [`Bounds::check_final`] checks it at the end.
+//! get. The exception is [`FunctionSearchResult`], which can shrink, so [`ResultSizeLimits::check_final`] checks it at the end.
 
 mod bounds;
 
 use std::collections::BTreeSet;
 
-pub use self::bounds::Bounds;
+pub use self::bounds::ResultSizeLimits;
 use crate::StatusError;
-use crate::function_index::FunctionIndex;
+use crate::function_index::FunctionSearchResult;
 use crate::heatmap::merge_heatmaps;
 use crate::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, TimeSpan};
 use crate::time_series::add_time_series;
 use crate::top_k::TreeSet;
 
 /// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
-pub trait ProfileSum: Default {
+pub trait PprofAccumulator: Default {
     /// Adds the samples of one profile. The error explains why the bytes are invalid.
     fn add(&mut self, profile: &[u8]) -> Result<(), String>;
     /// Encodes the sum as one profile. Empty if it has no samples.
@@ -31,31 +31,32 @@ pub trait ProfileSum: Default {
 
 /// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
 /// of the sum.
-pub const PROFILE_READ_FACTOR: usize = 6;
+pub const PPROF_MERGE_MEMORY_FACTOR: usize = 6;
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
 #[derive(Debug)]
-pub struct Merger<P> {
+pub struct QueryResultMerger<P> {
     result: PartialResult,
     /// The sum of the pprof profiles, created when a second profile arrives. The first one stays encoded in `result`, because it is often
     /// the only one.
     profiles: Option<P>,
     stats: QueryStats,
-    bounds: Bounds,
+    bounds: ResultSizeLimits,
 }
 
-impl<P: ProfileSum> Merger<P> {
+impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Creates a merger with an empty result. The size limits of the result are derived from `memory_limit`, in bytes.
     pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
-        Self::with_bounds(query, Bounds::for_memory_limit(memory_limit))
+        Self::with_size_limits(query, ResultSizeLimits::for_memory_limit(memory_limit))
     }
 
     /// Like [`new`](Self::new), but the caller sets the size limits of the result.
-    pub fn with_bounds(query: &PartialQuery, bounds: Bounds) -> Self {
+    pub fn with_size_limits(query: &PartialQuery, bounds: ResultSizeLimits) -> Self {
         let result = match query {
-            PartialQuery::Functions(query) => {
-                PartialResult::Functions(FunctionIndex::with_occurrence_limit(query.limit, bounds.function_occurrences))
-            }
+            PartialQuery::Functions(query) => PartialResult::Functions(FunctionSearchResult::with_occurrence_limit(
+                query.limit,
+                bounds.function_occurrences,
+            )),
             other => PartialResult::empty(other),
         };
         Self { result, profiles: None, stats: QueryStats::default(), bounds }
@@ -104,12 +105,12 @@ impl<P: ProfileSum> Merger<P> {
 
     /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
     /// results already use.
-    pub fn bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
+    pub fn estimate_bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
         match self.result {
-            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PROFILE_READ_FACTOR,
+            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PPROF_MERGE_MEMORY_FACTOR,
             PartialResult::FunctionSums(_) => sum,
             // The largest partial result becomes the merged result, so it needs no new memory. Count only half of the others, because they
             // mostly repeat its entries and are freed one by one.
@@ -125,11 +126,11 @@ impl<P: ProfileSum> Merger<P> {
         if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {
             return TreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
         }
-        parts.len() <= PARTS_MAX && results().all(PartialResult::is_small)
+        parts.len() <= PARTS_MAX && results().all(PartialResult::is_cheap_to_merge)
     }
 
     /// Records data that could not be read and is missing from the result.
-    pub fn exclude(&mut self, note: String) {
+    pub fn record_excluded_data(&mut self, note: String) {
         self.stats.merge(QueryStats { excluded: vec![note], ..QueryStats::default() });
     }
 
@@ -156,7 +157,7 @@ fn unite<T: Ord>(all: &mut BTreeSet<T>, mut part: BTreeSet<T>) {
 }
 
 /// Adds an encoded profile. A lone profile stays encoded in `first`. When a second one arrives, both are decoded into `sum`.
-fn add_profile<P: ProfileSum>(first: &mut Vec<u8>, sum: &mut Option<P>, part: Vec<u8>) -> Result<(), String> {
+fn add_profile<P: PprofAccumulator>(first: &mut Vec<u8>, sum: &mut Option<P>, part: Vec<u8>) -> Result<(), String> {
     if part.is_empty() {
         return Ok(());
     }

@@ -5,7 +5,7 @@ mod origin;
 
 use std::borrow::Cow;
 
-pub use self::origin::{Origin, is_own_code, origin_of};
+pub use self::origin::{CodeOrigin, is_application_code, origin_of};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
 pub const NO_PACKAGE: &str = "(no package)";
@@ -27,7 +27,7 @@ const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto
 
 /// A function as a profile describes it. The file and the binary can be empty.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Symbol<'a> {
+pub struct FunctionSymbol<'a> {
     /// The name of the function.
     pub name: &'a str,
     /// The path of the function's source file.
@@ -36,7 +36,7 @@ pub struct Symbol<'a> {
     pub binary: &'a str,
 }
 
-impl<'a> Symbol<'a> {
+impl<'a> FunctionSymbol<'a> {
     /// Returns the function's package. Unlike [`package_of`], it also uses the source file, which some profilers of scripting languages
     /// report separately from the name.
     pub fn package(&self) -> Cow<'a, str> {
@@ -51,7 +51,7 @@ impl<'a> Symbol<'a> {
         // A function name such as `run (main.py:7)` contains only the end of the file's path. The full path in `file` therefore takes
         // precedence.
         let of_name = script_package(self.name.trim())
-            .filter(|_| !(self.name.ends_with(')') && is_script(self.file)))
+            .filter(|_| !(self.name.ends_with(')') && is_script_file(self.file)))
             .map(Cow::Borrowed);
         of_name.or_else(|| of_file().map(Cow::Owned)).unwrap_or_else(|| package_of(self.plain_name()).into())
     }
@@ -87,19 +87,19 @@ fn node_module(name: &str) -> Option<&str> {
 }
 
 /// Whether a path is a source file of Python, JavaScript, Ruby or PHP.
-pub fn is_script(file: &str) -> bool {
+pub fn is_script_file(file: &str) -> bool {
     file.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end))
 }
 
 /// Whether a path is a script or a template.
 fn is_interpreted(file: &str) -> bool {
-    is_script(file) || file.rsplit_once('.').is_some_and(|(_, end)| TEMPLATE_EXTENSIONS.contains(&end))
+    is_script_file(file) || file.rsplit_once('.').is_some_and(|(_, end)| TEMPLATE_EXTENSIONS.contains(&end))
 }
 
 /// Returns the script file that is embedded in a function name, if there is one.
 fn script_in(name: &str) -> Option<&str> {
     name.split([' ', ':', '(', ')'])
-        .find(|word| is_script(word))
+        .find(|word| is_script_file(word))
         .filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
 }
 

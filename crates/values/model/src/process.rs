@@ -13,9 +13,9 @@ use crate::{Labels, label_name};
 /// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
 /// do not identify a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SampleLabels(BTreeMap<String, BTreeSet<String>>);
+pub struct SampleLabelNames(BTreeMap<String, BTreeSet<String>>);
 
-impl SampleLabels {
+impl SampleLabelNames {
     /// Records that `name` is a sample label of the service: it can differ between the samples of one push.
     pub fn insert(&mut self, service: &str, name: &str) {
         self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
@@ -50,38 +50,38 @@ impl SampleLabels {
 
     /// Returns the labels that identify the process that sent a series. It omits labels that differ between the samples of one push, and
     /// labels that the server added, such as those of the profile type.
-    pub fn process_of(&self, series: &Labels) -> Labels {
+    pub fn process_labels_of(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
-            let is_internal =
-                label.name.starts_with("__") && !matches!(&*label.name, label_name::SESSION_ID | label_name::HOURLY);
+            let is_internal = label.name.starts_with("__")
+                && !matches!(&*label.name, label_name::SESSION_ID | label_name::HOURLY_SUM_WEIGHT);
             !is_internal && !names.is_some_and(|names| names.contains(&*label.name))
         })
     }
 }
 
 /// Inclusive ranges of the times of pushes in milliseconds, ascending and disjoint.
-pub type PushRanges = Vec<(i64, i64)>;
+pub type PushTimeRangesMs = Vec<(i64, i64)>;
 
 /// Restricts a query to certain processes, and for each of them to the profiles that it pushed within certain time ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessFilter {
     /// The labels that are known to describe individual samples. They are removed from the labels of a series to identify its process.
-    pub sample_labels: SampleLabels,
-    /// For each selected process, the time ranges of the pushes to include. The key is the process's [`fingerprint`], a hash that is far
+    pub sample_labels: SampleLabelNames,
+    /// For each selected process, the time ranges of the pushes to include. The key is the process's [`fingerprint_process`], a hash that is far
     /// smaller than its labels.
-    pub ranges: BTreeMap<u64, PushRanges>,
+    pub ranges: BTreeMap<u64, PushTimeRangesMs>,
 }
 
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
     pub fn accepted_ranges(&self, series: &Labels) -> &[(i64, i64)] {
-        self.ranges.get(&fingerprint(&self.sample_labels.process_of(series))).map_or(&[], Vec::as_slice)
+        self.ranges.get(&fingerprint_process(&self.sample_labels.process_labels_of(series))).map_or(&[], Vec::as_slice)
     }
 }
 
 /// Hashes the labels that identify a process. All servers of a cluster must compute the same hash, so it must not change between releases.
-pub fn fingerprint(process: &Labels) -> u64 {
+pub fn fingerprint_process(process: &Labels) -> u64 {
     let mut hash = Xxh3::new();
     for text in process
         .iter()
@@ -92,12 +92,12 @@ pub fn fingerprint(process: &Labels) -> u64 {
         // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
         hash.update(&[0xff]);
     }
-    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant)
+    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint_part)
 }
 
-/// Returns the hash that the tenant label contributes to a process's [`fingerprint`]. Series on other servers have no tenant label. A
+/// Returns the hash that the tenant label contributes to a process's [`fingerprint_process`]. Series on other servers have no tenant label. A
 /// querier therefore removes this part from each fingerprint, by XOR, before it sends them a process filter.
-pub fn hash_tenant(tenant: &str) -> u64 {
+pub fn tenant_fingerprint_part(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }
 
@@ -107,11 +107,11 @@ mod tests {
 
     #[test]
     fn a_sample_label_of_one_service_still_names_the_processes_of_another() {
-        let mut sample_labels = SampleLabels::default();
+        let mut sample_labels = SampleLabelNames::default();
         sample_labels.insert("shop", "worker");
         let process = |service| {
             let series = [("service_name", service), ("worker", "1"), ("__type__", "cpu"), ("__session_id__", "7")];
-            sample_labels.process_of(&Labels::from_pairs(series)).to_string()
+            sample_labels.process_labels_of(&Labels::from_pairs(series)).to_string()
         };
         assert_eq!(process("shop"), r#"{__session_id__="7", service_name="shop"}"#);
         assert_eq!(process("bank"), r#"{__session_id__="7", service_name="bank", worker="1"}"#);
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn the_fingerprint_is_the_hash_of_terminated_names_and_values() {
         let expected = xxhash_rust::xxh3::xxh3_64(b"a\xffbc\xff");
-        assert_eq!(fingerprint(&Labels::from_pairs([("a", "bc")])), expected);
-        assert_ne!(fingerprint(&Labels::from_pairs([("ab", "c")])), expected);
+        assert_eq!(fingerprint_process(&Labels::from_pairs([("a", "bc")])), expected);
+        assert_ne!(fingerprint_process(&Labels::from_pairs([("ab", "c")])), expected);
     }
 }

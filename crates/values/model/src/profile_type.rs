@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::{ErrorCode, HasErrorCode, Labels, empty_profile, label_name};
 
-/// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see [`is_state`]).
+/// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see [`is_snapshot_type`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
 /// Further sample types that are snapshots and do not add up over time: heap sizes, tcmalloc's heap residency, and thread counts.
 const STATE_TYPES: [&str; 10] = [
@@ -62,7 +62,7 @@ impl fmt::Display for ProfileType {
 }
 
 /// Whether profiles of this type are snapshots of a state, such as memory in use, instead of amounts that add up over time.
-pub fn is_state(profile_type: &str) -> bool {
+pub fn is_snapshot_type(profile_type: &str) -> bool {
     let mut parts = profile_type.split(':');
     let name = parts.next().unwrap_or_default();
     let kind = parts.next().unwrap_or_default();
@@ -76,12 +76,13 @@ pub fn is_state(profile_type: &str) -> bool {
     }
 }
 
-/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_state) implies
+/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_snapshot_type) implies
 /// this, or its client declared that the values must be averaged.
-pub fn is_state_series(labels: &Labels) -> bool {
-    let Some(id) = empty_profile::type_of(labels) else { return false };
+pub fn is_snapshot_series(labels: &Labels) -> bool {
+    let Some(id) = empty_profile::profile_type_of_series(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);
-    is_state(id) || labels.get(label_name::STATES).is_some_and(|declared| declared.split(':').any(is_own))
+    is_snapshot_type(id)
+        || labels.get(label_name::SNAPSHOT_SAMPLE_TYPES).is_some_and(|declared| declared.split(':').any(is_own))
 }
 
 /// The error for a profile type id with too few or too many parts.
@@ -115,7 +116,8 @@ mod tests {
             tcmalloc_allocations:objects memory:heap_alloc_bytes memory:samples io:bytes io:size process_cpu:cpu \
             mutex:contentions heap:alloc_objects wall:thread_time";
         for (ids, expected) in [(states, true), (amounts, false)] {
-            ids.split_whitespace().for_each(|id| assert_eq!(is_state(&format!("{id}:count::")), expected, "{id}"));
+            ids.split_whitespace()
+                .for_each(|id| assert_eq!(is_snapshot_type(&format!("{id}:count::")), expected, "{id}"));
         }
     }
 
@@ -123,13 +125,13 @@ mod tests {
     fn a_declaration_makes_only_the_named_types_states() {
         let series = |kind: &str, declared: &str| {
             let id = format!("pool:{kind}:count::");
-            Labels::from_pairs([(label_name::PROFILE_TYPE, id.as_str()), (label_name::STATES, declared)])
+            Labels::from_pairs([(label_name::PROFILE_TYPE, id.as_str()), (label_name::SNAPSHOT_SAMPLE_TYPES, declared)])
         };
-        assert!(is_state_series(&series("open", "idle:open")));
-        assert!(is_state_series(&empty_profile::mark(&series("open", "open"))));
-        assert!(is_state_series(&series("inuse_objects", "")));
-        assert!(!is_state_series(&series("opened", "idle:open")));
-        assert!(!is_state_series(&series("open", "")));
+        assert!(is_snapshot_series(&series("open", "idle:open")));
+        assert!(is_snapshot_series(&empty_profile::to_empty_series_labels(&series("open", "open"))));
+        assert!(is_snapshot_series(&series("inuse_objects", "")));
+        assert!(!is_snapshot_series(&series("opened", "idle:open")));
+        assert!(!is_snapshot_series(&series("open", "")));
     }
 
     #[test]

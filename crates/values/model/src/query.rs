@@ -7,24 +7,24 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::coverage::{Coverage, CoverageQuery};
-use crate::function_index::{FunctionIndex, FunctionIndexQuery};
+use crate::coverage::{PushCoverage, PushCoverageQuery};
+use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
-    FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, FunctionTotals, PartialFunctionSeries,
+    FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals, PartialFunctionSeries,
 };
 use crate::function_sums::FunctionSums;
 use crate::heatmap::{HeatmapDots, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{SampleFilter, Selection};
 use crate::stack_filter::StackFilter;
-pub use crate::time_series::{ExemplarKind, PartialExemplar, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
-use crate::top_k::{Demand, LocalTopK, TreeSet};
+pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
+use crate::top_k::{LocalTopK, TopKRequest, TreeSet};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
 /// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GoPgo {
+pub struct GoPgoOptions {
     /// Number of locations to keep at the leaf end of each stack; 0 = all.
     pub keep_locations: u32,
     /// If true, clears the line number of each leaf, so that samples in the same callee are merged.
@@ -66,7 +66,7 @@ pub enum PartialQuery {
         /// The samples to count.
         filter: SampleFilter,
         /// Which tree nodes the response must include if it comes from another process.
-        demand: Demand,
+        demand: TopKRequest,
     },
     /// Reads the same samples as `Tree`, but returns the self value and the total of each function instead of a tree.
     FunctionSums {
@@ -75,7 +75,7 @@ pub enum PartialQuery {
         /// The samples to count.
         filter: SampleFilter,
         /// The functions to list.
-        functions: FunctionMatch,
+        functions: FunctionSelector,
     },
     /// A merged pprof with one sample type.
     Pprof {
@@ -84,7 +84,7 @@ pub enum PartialQuery {
         /// The samples to count. `call_site` is ignored when `go_pgo` is set.
         filter: SampleFilter,
         /// How to trim the stacks for PGO, if at all.
-        go_pgo: Option<GoPgo>,
+        go_pgo: Option<GoPgoOptions>,
         /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
         /// the rest with a placeholder.
         shown: Option<Arc<LocalTopK>>,
@@ -92,11 +92,11 @@ pub enum PartialQuery {
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),
     /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
-    Coverage(CoverageQuery),
+    Coverage(PushCoverageQuery),
     /// Totals by function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Functions that match a name, and the services that run them.
-    Functions(FunctionIndexQuery),
+    Functions(FunctionSearchQuery),
     /// Requests the time and the value of each profile or span, for a heatmap.
     Heatmap(HeatmapQuery),
     /// Requests the times of the first and last profile. If it is cheaper, the responder may apply the selection only approximately.
@@ -143,7 +143,7 @@ impl PartialQuery {
     }
 
     /// The filter on samples, if this kind of query has one.
-    pub fn filter(&self) -> Option<&SampleFilter> {
+    pub fn sample_filter(&self) -> Option<&SampleFilter> {
         match self {
             Self::Tree { filter, .. }
             | Self::TreeSet { filter, .. }
@@ -155,8 +155,8 @@ impl PartialQuery {
         }
     }
 
-    /// Returns a mutable reference to the query's [sample filter](Self::filter), if it has one.
-    pub fn filter_mut(&mut self) -> Option<&mut SampleFilter> {
+    /// Returns a mutable reference to the query's [sample filter](Self::sample_filter), if it has one.
+    pub fn sample_filter_mut(&mut self) -> Option<&mut SampleFilter> {
         match self {
             Self::Tree { filter, .. }
             | Self::TreeSet { filter, .. }
@@ -170,20 +170,20 @@ impl PartialQuery {
 
     /// Lowers the size in bytes up to which another process may send its complete trees instead of only their heaviest nodes. `limit`
     /// receives the current maximum and returns the new one. Other kinds of query are unchanged.
-    pub fn limit_whole_trees(&mut self, limit: impl FnOnce(usize) -> usize) {
-        if let Self::TreeSet { demand: Demand { whole: Some(whole), .. }, .. } = self {
+    pub fn limit_complete_tree_bytes(&mut self, limit: impl FnOnce(usize) -> usize) {
+        if let Self::TreeSet { demand: TopKRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(limit(whole.bytes_max));
         }
     }
 
     /// Returns the query's process filter, if it has one.
-    pub fn processes(&self) -> Option<&ProcessFilter> {
-        self.filter()?.processes.as_deref()
+    pub fn process_filter(&self) -> Option<&ProcessFilter> {
+        self.sample_filter()?.processes.as_deref()
     }
 
     /// Returns the query's stack filter, if it has one.
-    pub fn stacks(&self) -> Option<&Arc<StackFilter>> {
-        self.filter()?.stacks.as_ref()
+    pub fn stack_filter(&self) -> Option<&Arc<StackFilter>> {
+        self.sample_filter()?.stacks.as_ref()
     }
 
     /// The inclusive time range of the profiles that the query reads.
@@ -195,12 +195,12 @@ impl PartialQuery {
         match self {
             Self::TimeSeries(query) => {
                 let start = query.selection.range.start().0.saturating_sub(query.step_ms);
-                (TimestampMs(start).to_ns(), query.last_point().last_ns())
+                (TimestampMs(start).to_ns(), query.last_point_time().last_ns())
             }
             Self::FunctionSeries(query) => {
                 let start = TimestampMs(query.selection.range.start().0.saturating_sub(query.step_ms));
                 let from = start.to_ns();
-                let to = query.last_point().last_ns();
+                let to = query.last_point_time().last_ns();
                 query.filter.within.map_or((from, to), |within| (from.max(within.start_ns()), to.min(within.end_ns())))
             }
             Self::Heatmap(query) => {
@@ -251,12 +251,12 @@ pub enum PartialResult {
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
-    /// The result of `Coverage`.
-    Coverage(Coverage),
+    /// The result of `PushCoverage`.
+    Coverage(PushCoverage),
     /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeries),
     /// The result of `Functions`.
-    Functions(FunctionIndex),
+    Functions(FunctionSearchResult),
     /// The result of `Heatmap`, sorted by group.
     Heatmap(Vec<HeatmapDots>),
     /// The result of `TimeSpan`. `None` if there are no profiles.
@@ -290,7 +290,7 @@ impl PartialResult {
     }
 
     /// Whether merging this result is faster than handing it to another thread.
-    pub fn is_small(&self) -> bool {
+    pub fn is_cheap_to_merge(&self) -> bool {
         const ITEMS_MAX: usize = 256;
         match self {
             Self::Strings(strings) => strings.len() <= ITEMS_MAX,
@@ -329,7 +329,7 @@ impl PartialResult {
             Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
             Self::Coverage(coverage) => {
-                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * Coverage::POINT_BYTES
+                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * PushCoverage::POINT_BYTES
             }
             Self::TimeSpan(_) => 0,
         }
@@ -346,9 +346,9 @@ impl PartialResult {
             PartialQuery::Pprof { .. } => Self::Pprof(Vec::new()),
             PartialQuery::TimeSeries(_) => Self::TimeSeries(Vec::new()),
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeries::default()),
-            PartialQuery::Functions(query) => Self::Functions(FunctionIndex::new(query.limit)),
+            PartialQuery::Functions(query) => Self::Functions(FunctionSearchResult::new(query.limit)),
             PartialQuery::Heatmap(_) => Self::Heatmap(Vec::new()),
-            PartialQuery::Coverage(query) => Self::Coverage(Coverage::new(query.cell_ms)),
+            PartialQuery::Coverage(query) => Self::Coverage(PushCoverage::new(query.cell_ms)),
             PartialQuery::TimeSpan(_) => Self::TimeSpan(None),
         }
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::selector::{MatchOp, Matcher, Selector};
-use crate::{ErrorCode, HasErrorCode, ProfileType, is_state, label_name};
+use crate::{ErrorCode, HasErrorCode, ProfileType, is_snapshot_type, label_name};
 
 const METRIC_NAME_BYTES_MAX: usize = 256;
 const MATCHERS_MAX: usize = 64;
@@ -24,7 +24,7 @@ const STATIC_RULES_MAX: usize = 1000;
 /// prefix.
 const STATIC_ID: &str = "static-";
 
-/// The label name of a pseudo-matcher that chooses what a rule records, such as a sum or an average (see [`RuleValue`]).
+/// The label name of a pseudo-matcher that chooses what a rule records, such as a sum or an average (see [`RecordedAggregation`]).
 ///
 /// The choice is a matcher and not a field, because older releases and existing clients preserve matchers when they rewrite a rule. An
 /// older release treats it as an ordinary matcher, which selects no series. The rule then records nothing, instead of wrongly recording a
@@ -42,9 +42,9 @@ impl HasErrorCode for RecordingRuleError {
     }
 }
 
-/// A recording rule as it was submitted. Call [`check`](Self::check) to validate it.
+/// A recording rule as it was submitted. Call [`validate`](Self::validate) to validate it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RuleSpec {
+pub struct RecordingRuleSpec {
     /// The name of the metric to write.
     pub metric_name: String,
     /// Selectors as they were submitted, all of which must match. Together they must name exactly one profile type.
@@ -62,19 +62,19 @@ pub struct RuleSpec {
 
 /// The profiles that a rule selects, parsed from its matchers.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RuleQuery {
+pub struct RecordingRuleQuery {
     /// The profile type to read.
     pub profile_type: ProfileType,
     /// The matchers that select series. They exclude the matchers for the profile type and for `__record__`, which chooses between a sum
     /// and an average.
     pub selector: Selector,
     /// Whether the rule records a sum or an average for each evaluation interval.
-    pub value: RuleValue,
+    pub value: RecordedAggregation,
 }
 
 /// How a recording rule combines the profiles of one evaluation interval into a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RuleValue {
+pub enum RecordedAggregation {
     /// The sum of all profiles.
     #[default]
     Sum,
@@ -84,7 +84,7 @@ pub enum RuleValue {
     Together,
 }
 
-impl RuleValue {
+impl RecordedAggregation {
     /// Reads the `__record__` matcher of a rule, which chooses between a sum and an average.
     fn parse(matchers: &[Matcher], profile_type: &ProfileType) -> Result<Self, RecordingRuleError> {
         let mut choices = matchers.iter().filter(|matcher| matcher.name() == RECORD).map(|one| (one.op(), one.value()));
@@ -101,15 +101,15 @@ impl RuleValue {
         // Only snapshots, such as memory in use, can be averaged. Reject here only the types that certainly add up over time. A client can
         // declare any other type to be a snapshot, which becomes known only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
-        if is_amount && !is_state(&profile_type.to_string()) {
-            return Err(Self::not_a_state_error(profile_type));
+        if is_amount && !is_snapshot_type(&profile_type.to_string()) {
+            return Err(Self::cannot_average_error(profile_type));
         }
         Ok(value)
     }
 
     /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time. Only snapshots, such as
     /// memory in use, can be averaged.
-    pub fn not_a_state_error(profile_type: &ProfileType) -> RecordingRuleError {
+    pub fn cannot_average_error(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
             "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
              use: remove the matcher on {RECORD}"
@@ -117,12 +117,12 @@ impl RuleValue {
     }
 }
 
-impl RuleSpec {
+impl RecordingRuleSpec {
     /// Validates the rule.
     ///
     /// # Errors
     /// The first problem, worded for the rule's author.
-    pub fn check(&self) -> Result<(), RecordingRuleError> {
+    pub fn validate(&self) -> Result<(), RecordingRuleError> {
         if !is_metric_name(&self.metric_name) || self.metric_name.len() > METRIC_NAME_BYTES_MAX {
             return Err(invalid(format!(
                 "invalid metric_name {:?}: use at most {METRIC_NAME_BYTES_MAX} letters, digits, underscores and colons, and do not \
@@ -130,7 +130,7 @@ impl RuleSpec {
                 truncate(&self.metric_name)
             )));
         }
-        self.query()?;
+        self.parse_query()?;
         self.check_external_labels()?;
         if let Some(function) = &self.function
             && (function.is_empty() || function.len() > FUNCTION_BYTES_MAX)
@@ -186,7 +186,7 @@ impl RuleSpec {
     }
 
     /// Parses the matchers into the rule's profile type and a selector for its series.
-    pub fn query(&self) -> Result<RuleQuery, RecordingRuleError> {
+    pub fn parse_query(&self) -> Result<RecordingRuleQuery, RecordingRuleError> {
         if self.matchers.len() > MATCHERS_MAX {
             return Err(invalid(format!(
                 "the recording rule has {} matchers, but at most {MATCHERS_MAX} are allowed",
@@ -211,14 +211,14 @@ impl RuleSpec {
             return Err(invalid(format!("the matchers must name exactly one profile type, for example {example}")));
         };
         let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
-        let value = RuleValue::parse(all.matchers(), &profile_type)?;
+        let value = RecordedAggregation::parse(all.matchers(), &profile_type)?;
         let rest = all.matchers().iter().filter(|matcher| !is_type(matcher) && matcher.name() != RECORD);
-        Ok(RuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
+        Ok(RecordingRuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
 
     /// Returns the labels of one series that the rule writes. `group` has an optional value for each name in `group_by`. `tenant` is the
     /// name and value of a label that identifies the tenant, if one is wanted.
-    pub fn labels(&self, group: &[Option<String>], tenant: Option<(&str, &str)>) -> BTreeMap<String, String> {
+    pub fn output_labels(&self, group: &[Option<String>], tenant: Option<(&str, &str)>) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
         let grouped = self.group_by.iter().zip(group);
         labels.extend(grouped.filter_map(|(name, value)| Some((output_label_name(name), value.clone()?))));
@@ -259,17 +259,17 @@ fn invalid(why: String) -> RecordingRuleError {
 
 /// The validated rules from a configuration. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StaticRules(Arc<BTreeMap<String, RuleSpec>>);
+pub struct ConfiguredRecordingRules(Arc<BTreeMap<String, RecordingRuleSpec>>);
 
-impl StaticRules {
+impl ConfiguredRecordingRules {
     /// Validates the rules and assigns their ids.
     ///
     /// # Errors
     /// If a rule is invalid or duplicated, or there are too many rules.
-    pub fn new(rules: impl IntoIterator<Item = RuleSpec>) -> Result<Self, RecordingRuleError> {
+    pub fn new(rules: impl IntoIterator<Item = RecordingRuleSpec>) -> Result<Self, RecordingRuleError> {
         let mut by_id = BTreeMap::new();
         for rule in rules {
-            rule.check()?;
+            rule.validate()?;
             let metric_name = rule.metric_name.clone();
             if by_id.insert(static_id(&rule), rule).is_some() {
                 return Err(invalid(format!(
@@ -293,13 +293,13 @@ impl StaticRules {
 
     /// Iterates over ids and rules, sorted by id. An id is a hash of its rule, so it is the same in all processes and changes only with the
     /// rule.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &RuleSpec)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &RecordingRuleSpec)> {
         self.0.iter().map(|(id, rule)| (id.as_str(), rule))
     }
 }
 
-fn static_id(rule: &RuleSpec) -> String {
-    let RuleSpec { metric_name, matchers, group_by, external_labels, function } = rule;
+fn static_id(rule: &RecordingRuleSpec) -> String {
+    let RecordingRuleSpec { metric_name, matchers, group_by, external_labels, function } = rule;
     let mut hash = Xxh3::new();
     // Prefix each string with its length, so that different rules never produce the same input.
     let mut add = |text: &str| {
@@ -322,7 +322,7 @@ fn static_id(rule: &RuleSpec) -> String {
 }
 
 /// Whether an id belongs to a rule that is, or once was, in the configuration.
-pub fn is_static_id(id: &str) -> bool {
+pub fn is_configured_rule_id(id: &str) -> bool {
     id.starts_with(STATIC_ID)
 }
 
@@ -330,37 +330,41 @@ pub fn is_static_id(id: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn rule(metric_name: &str) -> RuleSpec {
+    fn rule(metric_name: &str) -> RecordingRuleSpec {
         let matchers = vec![r#"{__profile_type__="process_cpu:cpu:nanoseconds:cpu:nanoseconds"}"#.to_owned()];
-        RuleSpec { metric_name: metric_name.to_owned(), matchers, ..RuleSpec::default() }
+        RecordingRuleSpec { metric_name: metric_name.to_owned(), matchers, ..RecordingRuleSpec::default() }
     }
 
     #[test]
     fn static_rules_are_told_apart_by_what_they_say() {
-        let grouped = |name: &str| RuleSpec { group_by: vec![name.to_owned()], ..rule("m") };
-        let labelled = RuleSpec { external_labels: BTreeMap::from([("a".to_owned(), "b".to_owned())]), ..rule("m") };
-        let of_function = RuleSpec { function: Some("f".to_owned()), ..rule("m") };
+        let grouped = |name: &str| RecordingRuleSpec { group_by: vec![name.to_owned()], ..rule("m") };
+        let labelled =
+            RecordingRuleSpec { external_labels: BTreeMap::from([("a".to_owned(), "b".to_owned())]), ..rule("m") };
+        let of_function = RecordingRuleSpec { function: Some("f".to_owned()), ..rule("m") };
         let all = [rule("m"), rule("n"), grouped("a"), grouped("b"), labelled, of_function];
-        let rules = StaticRules::new(all.clone()).unwrap();
-        assert_eq!((rules.iter().count(), rules.iter().all(|(id, _)| is_static_id(id))), (6, true));
-        let turned = StaticRules::new(all.into_iter().rev()).unwrap();
+        let rules = ConfiguredRecordingRules::new(all.clone()).unwrap();
+        assert_eq!((rules.iter().count(), rules.iter().all(|(id, _)| is_configured_rule_id(id))), (6, true));
+        let turned = ConfiguredRecordingRules::new(all.into_iter().rev()).unwrap();
         assert_eq!(turned, rules);
         // The id is stored in the bucket, so it must never change.
-        assert_eq!(StaticRules::new([rule("m")]).unwrap().iter().next().unwrap().0, "static-e32c0312e323e43b");
+        assert_eq!(
+            ConfiguredRecordingRules::new([rule("m")]).unwrap().iter().next().unwrap().0,
+            "static-e32c0312e323e43b"
+        );
     }
 
     #[test]
     fn a_matcher_chooses_what_is_recorded() {
         let query = |kind: &str, more: &str| {
             let matchers = vec![format!(r#"{{__profile_type__="memory:{kind}:bytes:space:bytes",pod="a"{more}}}"#)];
-            let query = RuleSpec { matchers, ..rule("m") }.query().map_err(|error| error.to_string())?;
+            let query = RecordingRuleSpec { matchers, ..rule("m") }.parse_query().map_err(|error| error.to_string())?;
             assert_eq!(query.selector.to_string(), r#"{pod="a"}"#);
             Ok::<_, String>(query.value)
         };
-        assert_eq!(query("inuse_space", ""), Ok(RuleValue::Sum));
-        assert_eq!(query("alloc_space", r#",__record__="sum""#), Ok(RuleValue::Sum));
-        assert_eq!(query("inuse_space", r#",__record__="average""#), Ok(RuleValue::Average));
-        assert_eq!(query("declared", r#",__record__="together""#), Ok(RuleValue::Together));
+        assert_eq!(query("inuse_space", ""), Ok(RecordedAggregation::Sum));
+        assert_eq!(query("alloc_space", r#",__record__="sum""#), Ok(RecordedAggregation::Sum));
+        assert_eq!(query("inuse_space", r#",__record__="average""#), Ok(RecordedAggregation::Average));
+        assert_eq!(query("declared", r#",__record__="together""#), Ok(RecordedAggregation::Together));
         assert!(query("alloc_space", r#",__record__="average""#).unwrap_err().contains("is an amount"));
         for bad in [r#",__record__="mean""#, r#",__record__=~"average""#, r#",__record__="sum",__record__="average""#] {
             assert!(query("inuse_space", bad).unwrap_err().contains("one matcher on __record__"), "{bad}");
@@ -369,15 +373,17 @@ mod tests {
 
     #[test]
     fn what_a_configuration_must_not_hold_is_refused() {
-        let error = |rules: Vec<RuleSpec>| StaticRules::new(rules).unwrap_err().to_string();
+        let error = |rules: Vec<RecordingRuleSpec>| ConfiguredRecordingRules::new(rules).unwrap_err().to_string();
         assert!(error(vec![rule("m"), rule("m")]).contains("twice"));
         assert!(error(vec![rule("a-b")]).contains("metric_name"));
         assert!(error((0..1001).map(|n| rule(&format!("m{n}"))).collect()).contains("at most 1000"));
         let labels = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
         for (name, value) in [("a.b", "x"), ("__name__", "x"), ("a", "")] {
-            let rule = RuleSpec { external_labels: labels(name, value), ..rule("m") };
+            let rule = RecordingRuleSpec { external_labels: labels(name, value), ..rule("m") };
             assert!(error(vec![rule]).contains("external"), "{name}");
         }
-        assert!(error(vec![RuleSpec { function: Some(String::new()), ..rule("m") }]).contains("function_name"));
+        assert!(
+            error(vec![RecordingRuleSpec { function: Some(String::new()), ..rule("m") }]).contains("function_name")
+        );
     }
 }

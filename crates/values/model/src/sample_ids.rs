@@ -13,7 +13,7 @@ use crate::{Labels, ProfileId};
 
 /// A label that holds the id of a span, a trace or a profile. Its value is stored with the samples instead of creating a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IdLabel {
+pub enum SampleIdLabel {
     /// `span_id`: 16 hex digits.
     Span,
     /// `trace_id`: 32 hex digits.
@@ -27,9 +27,9 @@ pub enum IdLabel {
     DatadogRoot,
 }
 
-/// The value of an [`IdLabel`], in the form in which it is stored.
+/// The value of an [`SampleIdLabel`], in the form in which it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Id {
+pub enum SampleIdValue {
     /// A span id. Its 16 hex digits are decoded to 8 bytes, which are read as a little-endian number.
     Span(u64),
     /// A trace id. Its 32 hex digits are decoded to 16 bytes.
@@ -43,13 +43,13 @@ pub enum Id {
 pub struct SampleIds {
     /// The profile that holds the sample.
     pub profile: ProfileId,
-    /// The span id, encoded as in [`Id::Span`].
+    /// The span id, encoded as in [`SampleIdValue::Span`].
     pub span: u64,
-    /// The trace id, encoded as in [`Id::Trace`].
+    /// The trace id, encoded as in [`SampleIdValue::Trace`].
     pub trace: [u8; 16],
 }
 
-impl IdLabel {
+impl SampleIdLabel {
     /// Returns the label with this name, or `None` for an ordinary label.
     pub fn from_name(name: &[u8]) -> Option<Self> {
         match name {
@@ -63,16 +63,18 @@ impl IdLabel {
     }
 
     /// Parses a value of the label. Returns `None` if it is not an id, or is zero.
-    pub fn parse(self, text: &[u8]) -> Option<Id> {
-        let span = || FromHex::from_hex(text).ok().map(|bytes| Id::Span(u64::from_le_bytes(bytes)));
+    pub fn parse(self, text: &[u8]) -> Option<SampleIdValue> {
+        let span = || FromHex::from_hex(text).ok().map(|bytes| SampleIdValue::Span(u64::from_le_bytes(bytes)));
         let id = match self {
             Self::Span => span(),
-            Self::Trace => FromHex::from_hex(text).ok().map(Id::Trace),
-            Self::Profile => span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(Id::Profile)),
-            Self::DatadogSpan => decimal(text).map(|number| Id::Span(number.swap_bytes())),
-            Self::DatadogRoot => decimal(text).map(|number| Id::Trace(u128::from(number).to_be_bytes())),
+            Self::Trace => FromHex::from_hex(text).ok().map(SampleIdValue::Trace),
+            Self::Profile => {
+                span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(SampleIdValue::Profile))
+            }
+            Self::DatadogSpan => decimal(text).map(|number| SampleIdValue::Span(number.swap_bytes())),
+            Self::DatadogRoot => decimal(text).map(|number| SampleIdValue::Trace(u128::from(number).to_be_bytes())),
         };
-        id.filter(|id| *id != Id::Span(0) && *id != Id::Trace([0; 16]))
+        id.filter(|id| *id != SampleIdValue::Span(0) && *id != SampleIdValue::Trace([0; 16]))
     }
 
     /// Returns the value that a sample has for the label, which is empty if the sample lacks the id.
@@ -92,7 +94,7 @@ impl IdLabel {
     }
 }
 
-/// Parses a decimal id. It rejects a sign and leading zeros, so that [`IdLabel::text`] later reproduces exactly the text that the client
+/// Parses a decimal id. It rejects a sign and leading zeros, so that [`SampleIdLabel::text`] later reproduces exactly the text that the client
 /// sent. Regular expressions are matched against that text.
 fn decimal(text: &[u8]) -> Option<u64> {
     text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
@@ -102,18 +104,18 @@ fn decimal(text: &[u8]) -> Option<u64> {
 /// A matcher on a span id, trace id or profile id. Unlike an ordinary label matcher, it can accept some samples of a series and reject
 /// others.
 #[derive(Clone, Debug)]
-pub struct IdMatcher {
+pub struct SampleIdMatcher {
     matcher: Matcher,
-    label: IdLabel,
+    label: SampleIdLabel,
     /// The parsed value of a `=` or `!=` matcher, so that the id of each sample need not be formatted as text.
-    id: Option<Id>,
+    id: Option<SampleIdValue>,
 }
 
-impl IdMatcher {
+impl SampleIdMatcher {
     /// Creates a matcher that tests the ids of samples. Returns `None` if `matcher` is not on a span, trace or profile id, or gives the
     /// same result for all samples.
     pub fn new(matcher: &Matcher) -> Option<Self> {
-        let label = IdLabel::from_name(matcher.name().as_bytes())?;
+        let label = SampleIdLabel::from_name(matcher.name().as_bytes())?;
         let value = matcher.value();
         let id = match matcher.op() {
             MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
@@ -130,7 +132,7 @@ impl IdMatcher {
 
     /// Whether the matcher must be tested on each sample of this series. It need not be if the series itself has the label, because that
     /// value applies to all its samples.
-    pub fn applies_to(&self, series: &Labels) -> bool {
+    pub fn tests_samples_of(&self, series: &Labels) -> bool {
         series.get(self.matcher.name()).is_none()
     }
 
@@ -139,10 +141,13 @@ impl IdMatcher {
         let is_positive = matches!(self.matcher.op(), MatchOp::Equal | MatchOp::Matches);
         let names = |text: &str| self.matcher.matches_value(text) == is_positive;
         let is_named = match self.id {
-            Some(Id::Span(span)) => ids.span == span,
-            Some(Id::Trace(trace)) => ids.trace == trace,
-            Some(Id::Profile(profile)) => ids.profile == profile,
-            None => names(&self.label.text(ids)) || (self.label == IdLabel::Profile && names(&ids.profile.to_string())),
+            Some(SampleIdValue::Span(span)) => ids.span == span,
+            Some(SampleIdValue::Trace(trace)) => ids.trace == trace,
+            Some(SampleIdValue::Profile(profile)) => ids.profile == profile,
+            None => {
+                names(&self.label.text(ids))
+                    || (self.label == SampleIdLabel::Profile && names(&ids.profile.to_string()))
+            }
         };
         is_named == is_positive
     }
@@ -150,10 +155,10 @@ impl IdMatcher {
 
 /// Whether a series can have samples that pass the matcher. Use this instead of comparing the series' label directly: span, trace and
 /// profile ids may be stored with the samples and not as labels.
-pub fn admits_series(matcher: &Matcher, series: &Labels) -> bool {
+pub fn may_match_series(matcher: &Matcher, series: &Labels) -> bool {
     match series.get(matcher.name()) {
         Some(value) => matcher.matches_value(value),
-        None => matcher.matches_value("") || IdMatcher::new(matcher).is_some(),
+        None => matcher.matches_value("") || SampleIdMatcher::new(matcher).is_some(),
     }
 }
 
@@ -174,8 +179,8 @@ mod tests {
             ("plain", SampleIds { profile: ProfileId::parse(UUID).unwrap(), ..none }),
         ];
         let selector = Selector::parse(selector).unwrap();
-        let is_admitted = selector.matchers().iter().all(|matcher| admits_series(matcher, &Labels::default()));
-        let matchers = IdMatcher::from_selector(&selector);
+        let is_admitted = selector.matchers().iter().all(|matcher| may_match_series(matcher, &Labels::default()));
+        let matchers = SampleIdMatcher::from_selector(&selector);
         let passing = samples.iter().filter(|(_, ids)| is_admitted && matchers.iter().all(|one| one.accepts(ids)));
         passing.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
     }
@@ -211,7 +216,7 @@ mod tests {
     fn a_label_of_the_series_decides_for_all_its_samples() {
         let series = Labels::from_pairs([("span id", "255")]);
         let matcher = |value| Matcher::new("span id", MatchOp::Equal, value).unwrap();
-        assert!(admits_series(&matcher("255"), &series) && !admits_series(&matcher("256"), &series));
-        assert!(!IdMatcher::new(&matcher("255")).unwrap().applies_to(&series));
+        assert!(may_match_series(&matcher("255"), &series) && !may_match_series(&matcher("256"), &series));
+        assert!(!SampleIdMatcher::new(&matcher("255")).unwrap().tests_samples_of(&series));
     }
 }

@@ -183,7 +183,7 @@ impl Selector {
 
     /// Whether a series whose label `name` has this value could match the selector. Queries use it to skip all data of a service that
     /// cannot match.
-    pub fn admits(&self, name: &str, value: &str) -> bool {
+    pub fn may_match_label(&self, name: &str, value: &str) -> bool {
         self.matchers.iter().filter(|matcher| matcher.name() == name).all(|matcher| matcher.matches_value(value))
     }
 }

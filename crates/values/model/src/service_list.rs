@@ -6,15 +6,16 @@ use crate::{Labels, ProfileType, label_name};
 
 /// Returns the label names that the query lists, if the query can be answered from the list of services and their profile types alone. Such
 /// a query has no matchers and no profile type. Each label that it lists must follow from a service name and a profile type id.
-pub fn listed_labels(query: &PartialQuery) -> Option<&[String]> {
-    use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
+pub fn labels_answerable_from_metadata(query: &PartialQuery) -> Option<&[String]> {
+    use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_PRIVATE};
     let (selection, names) = match query {
         PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
         PartialQuery::Series { selection, label_names } => (selection, label_names.as_slice()),
         _ => return None,
     };
-    let is_known =
-        |name: &String| [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT].contains(&name.as_str());
+    let is_known = |name: &String| {
+        [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, SAMPLE_TYPE, SAMPLE_UNIT].contains(&name.as_str())
+    };
     let selects_all = selection.profile_type.is_none() && selection.selector.is_empty();
     (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
 }
@@ -27,8 +28,8 @@ pub fn derive_labels(service: &str, type_id: &str, names: &[String]) -> Labels {
         [
             (label_name::PROFILE_TYPE, type_id),
             (label_name::NAME, parts.name.as_str()),
-            (label_name::TYPE, parts.sample_type.as_str()),
-            (label_name::UNIT, parts.sample_unit.as_str()),
+            (label_name::SAMPLE_TYPE, parts.sample_type.as_str()),
+            (label_name::SAMPLE_UNIT, parts.sample_unit.as_str()),
         ]
     });
     Labels::from_pairs(service.into_iter().chain(named).filter(|(name, _)| names.iter().any(|wanted| wanted == name)))

@@ -25,6 +25,6 @@ pub fn source_map_id(service: &str, version: &str, script: &str) -> String {
 
 /// Returns a hash of a source map's content. If a corrected map is uploaded for the same script, the hash distinguishes the two versions.
 /// An upload sends the hash as `otel_file_id`.
-pub fn content_id(map: &[u8]) -> String {
+pub fn source_map_content_hash(map: &[u8]) -> String {
     format!("{:032x}", xxh3_128(map))
 }

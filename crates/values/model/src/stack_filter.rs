@@ -9,22 +9,22 @@ mod text;
 
 use std::collections::BTreeMap;
 
-pub use self::frame_match::FrameMatch;
-pub use self::position::Position;
-pub use self::text::write_term;
+pub use self::frame_match::FramePattern;
+pub use self::position::FramePosition;
+pub use self::text::format_filter_term;
 use crate::StatusError;
-use crate::package::{Origin, Symbol};
+use crate::package::{CodeOrigin, FunctionSymbol};
 
 /// The maximum number of `focus` rules in a filter. It is limited because each stack has one bit per rule, which records whether the rule
 /// matched.
 pub const FOCUS_RULES_MAX: usize = 24;
 /// The prefix of the names of tenant settings such as `own-code/checkout`. Such a setting overrides which functions of the named service
 /// count as its own code, as opposed to libraries.
-pub const OWN_CODE_SETTING: &str = "own-code/";
+pub const OWN_CODE_SETTING_PREFIX: &str = "own-code/";
 
 /// What a rule does with the frames that it matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum StackRuleAction {
     /// Keeps only the stacks that contain a matching frame.
     Focus,
     /// Drops the stacks that contain a matching frame.
@@ -45,7 +45,7 @@ pub enum Action {
 
 /// Whether one frame of a result represents a function, a package, a file or a source line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Granularity {
+pub enum FrameGranularity {
     /// One frame per function.
     #[default]
     Function,
@@ -55,7 +55,7 @@ pub enum Granularity {
     File,
     /// One frame per source line of a function.
     Line,
-    /// One frame per source line, with a name that encodes its [`Position`]. Only the querier requests this granularity.
+    /// One frame per source line, with a name that encodes its [`FramePosition`]. Only the querier requests this granularity.
     Position,
 }
 
@@ -64,11 +64,11 @@ pub enum Granularity {
 pub struct StackFilter {
     /// The rules, each with the frames that it applies to. A stack must match every `focus` rule. For each other action, one matching rule
     /// is enough.
-    pub rules: Vec<(Action, FrameMatch)>,
+    pub rules: Vec<(StackRuleAction, FramePattern)>,
     /// Whether to show only the frames of the service's own code, and hide those of libraries and the runtime.
     pub is_own_only: bool,
     /// Whether one frame of the result represents a function, a package, a file or a source line.
-    pub granularity: Granularity,
+    pub granularity: FrameGranularity,
     /// For each service, the tenant's settings that reclassify functions as the service's own code or as library code. The querier adds
     /// them, so they are not part of the filter's text form.
     pub corrections: BTreeMap<String, Self>,
@@ -79,10 +79,13 @@ pub struct StackFilter {
 impl StackFilter {
     /// Parses a tenant's setting that reclassifies functions as a service's own code or as library code. It may contain only `as_own` and
     /// `as_library` rules.
-    pub fn parse_correction(text: &str) -> Result<Self, StatusError> {
+    pub fn parse_code_origin_overrides(text: &str) -> Result<Self, StatusError> {
         let filter = Self::parse(text)?;
-        let corrects = filter.rules.iter().all(|(action, _)| matches!(action, Action::AsOwn | Action::AsLibrary));
-        if corrects && !filter.is_own_only && filter.granularity == Granularity::Function {
+        let corrects = filter
+            .rules
+            .iter()
+            .all(|(action, _)| matches!(action, StackRuleAction::AsOwn | StackRuleAction::AsLibrary));
+        if corrects && !filter.is_own_only && filter.granularity == FrameGranularity::Function {
             return Ok(filter);
         }
         Err(StatusError::invalid_argument(
@@ -98,23 +101,25 @@ impl StackFilter {
     /// Whether the filter can drop stacks and so reduce the total. This is also true for rules that only remove frames, because a stack
     /// that loses all its frames is dropped.
     pub fn drops_stacks(&self) -> bool {
-        let keeps = |action: &Action| matches!(action, Action::PruneFrom | Action::AsOwn | Action::AsLibrary);
+        let keeps = |action: &StackRuleAction| {
+            matches!(action, StackRuleAction::PruneFrom | StackRuleAction::AsOwn | StackRuleAction::AsLibrary)
+        };
         self.is_own_only || !self.rules.iter().all(|(action, _)| keeps(action))
     }
 
     /// Whether applying the filter requires classifying functions as the service's own code, library code or runtime code.
-    pub fn needs_origins(&self) -> bool {
+    pub fn needs_code_origins(&self) -> bool {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())
     }
 
     /// Classifies a function as the service's own code, library code or runtime code, taking `as_own` and `as_library` rules into account.
     /// The last matching rule wins. The rules of the query come after those in the tenant's settings.
-    pub fn origin(&self, service: &str, symbol: Symbol<'_>) -> Origin {
+    pub fn classify_code_origin(&self, service: &str, symbol: FunctionSymbol<'_>) -> CodeOrigin {
         let guess = symbol.origin();
         let rules = self.corrections.get(service).into_iter().flat_map(|stored| &stored.rules).chain(&self.rules);
         let corrected = rules.rev().find_map(|(action, frames)| match action {
-            Action::AsOwn if frames.matches(symbol, guess) => Some(Origin::Own),
-            Action::AsLibrary if frames.matches(symbol, guess) => Some(Origin::Library),
+            StackRuleAction::AsOwn if frames.matches(symbol, guess) => Some(CodeOrigin::Own),
+            StackRuleAction::AsLibrary if frames.matches(symbol, guess) => Some(CodeOrigin::Library),
             _ => None,
         });
         corrected.unwrap_or(guess)

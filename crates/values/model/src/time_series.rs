@@ -35,7 +35,7 @@ pub struct TimeSeriesQuery {
 impl TimeSeriesQuery {
     /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`. Profiles after that timestamp
     /// are not counted.
-    pub fn last_point(&self) -> TimestampMs {
+    pub fn last_point_time(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 }
@@ -43,7 +43,7 @@ impl TimeSeriesQuery {
 /// A profile that may become the exemplar of a point, which is the profile with the highest value. When partial results are merged, the
 /// values of entries with the same profile id are summed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartialExemplar {
+pub struct ExemplarCandidate {
     /// When the profile was taken.
     pub timestamp: TimestampMs,
     /// The profile's id.
@@ -65,7 +65,7 @@ pub struct PartialPoint {
     pub profiles: u64,
     /// All profiles that may become the point's exemplar, sorted by profile id. Empty unless the query requests exemplars. The
     /// highest-value profile can be chosen only after all partial results are merged.
-    pub exemplars: Vec<PartialExemplar>,
+    pub exemplars: Vec<ExemplarCandidate>,
     /// Annotations that the server added when these profiles were pushed, sorted and distinct. Only the first
     /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX) are kept.
     pub annotations: Vec<Label>,
@@ -77,7 +77,7 @@ impl PartialPoint {
 
     /// Returns the point's exemplar: the profile with the highest value. In a tie the smallest id wins, so that the choice does not depend
     /// on how the data is stored.
-    pub fn exemplar(&self) -> Option<&PartialExemplar> {
+    pub fn exemplar(&self) -> Option<&ExemplarCandidate> {
         self.exemplars.iter().min_by_key(|exemplar| (std::cmp::Reverse(exemplar.value), exemplar.profile_id))
     }
 }
@@ -155,7 +155,7 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
     }
 }
 
-impl PartialExemplar {
+impl ExemplarCandidate {
     /// Adds the value that another partial result has for the same profile.
     fn add(&mut self, piece: &Self) {
         self.timestamp = self.timestamp.min(piece.timestamp);
@@ -186,7 +186,7 @@ mod tests {
             timestamp: TimestampMs(*at),
             sum: *sum,
             profiles: 1,
-            exemplars: vec![PartialExemplar {
+            exemplars: vec![ExemplarCandidate {
                 timestamp: TimestampMs(*at),
                 profile_id: ProfileId([*id; 16]),
                 value: *sum,

@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    TreeSet::prune
+//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    TreeSet::prune_to_requested_nodes
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact
@@ -39,12 +39,12 @@ use std::sync::Arc;
 use crate::tree::Tree;
 
 pub use self::call_trie::{CallTrie, TrieId};
-pub use self::common_paths::CommonPaths;
-pub use self::function_fold::FunctionFold;
+pub use self::common_paths::CallPathUnion;
+pub use self::function_fold::FunctionSumCalculator;
 pub use self::global::{GlobalTopK, TopKOutcome};
-pub use self::local::{Demand, LocalTopK, LocalTopKNode, PrunedTreeSet};
+pub use self::local::{LocalTopK, LocalTopKNode, PrunedTreeSet, TopKRequest};
 pub use self::source_tree::SourceTree;
-pub use self::whole::{KnownTries, WholeTrees};
+pub use self::whole::{CompleteTreeConditions, QuerierCachedTries};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
@@ -57,12 +57,12 @@ pub struct TreeSet {
     /// arrived already merged.
     merged: Tree,
     /// The querier's request, which says which nodes must be included when these trees are sent to another process.
-    demand: Demand,
+    demand: TopKRequest,
 }
 
 impl TreeSet {
     /// Creates an empty set of trees. `demand` says which nodes the querier needs.
-    pub fn new(demand: Demand) -> Self {
+    pub fn new(demand: TopKRequest) -> Self {
         Self { demand, ..Self::default() }
     }
 
@@ -73,13 +73,13 @@ impl TreeSet {
     }
 
     /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
-    pub fn held_bytes(&self) -> usize {
+    pub fn memory_bytes_without_merge(&self) -> usize {
         self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// Returns the bytes of memory for the trees, excluding all [call tries](Self::tries), which hold the paths of the unmerged trees.
-    pub fn value_bytes(&self) -> usize {
-        self.trees.iter().map(SourceTree::value_bytes).sum::<usize>() + self.merged.memory_bytes()
+    /// Returns the bytes of memory for the trees, excluding all [call tries](Self::call_tries), which hold the paths of the unmerged trees.
+    pub fn memory_bytes_without_tries(&self) -> usize {
+        self.trees.iter().map(SourceTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
     }
 
     fn weigh(&self, tree: &SourceTree) -> usize {
@@ -92,7 +92,7 @@ impl TreeSet {
     }
 
     /// Lists the call trie (the paths without values) of each tree that has not been merged.
-    pub fn tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
+    pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(SourceTree::trie)
     }
 
@@ -107,12 +107,13 @@ impl TreeSet {
     /// Like [`add`](Self::add), but if the unmerged trees would then need more than `bytes_max`, the new tree is merged by function name.
     /// That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the trees beyond the
     /// limit cost time to merge.
-    pub fn add_within(&mut self, mut tree: SourceTree, bytes_max: usize) {
+    pub fn add_within_memory_limit(&mut self, mut tree: SourceTree, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree are never merged. A tree with only a server's heaviest nodes has an upper bound for the omitted nodes, which
         // merging would lose. A complete tree from another process needs no merging, because it was sent only if it fits the querier's
         // memory limit.
-        let stays_apart = tree.bound() > 0 || (tree.trie().is_received() && !self.demand.is_all());
+        let stays_apart =
+            tree.bound() > 0 || (tree.trie().is_from_other_process() && !self.demand.requests_all_nodes());
         if !stays_apart && self.weigh(&tree) > room {
             tree.detach();
             if self.weigh(&tree) > room {
@@ -125,7 +126,7 @@ impl TreeSet {
     /// Returns a copy of this cached set of trees for a new query, which needs the nodes in `demand`. Each copied tree [holds on
     /// to](SourceTree::with_cache_entry) `cache_entry`, the cache entry to which its memory is charged.
     #[must_use]
-    pub fn share(&self, demand: Demand, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
+    pub fn clone_from_cache(&self, demand: TopKRequest, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(demand) };
         self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(cache_entry))));
         shared
@@ -147,7 +148,7 @@ impl TreeSet {
     pub fn append(&mut self, other: Self, bytes_max: usize) {
         self.add_merged(other.merged);
         for tree in other.trees {
-            self.add_within(tree, bytes_max);
+            self.add_within_memory_limit(tree, bytes_max);
         }
     }
 
@@ -170,7 +171,7 @@ impl TreeSet {
 
     /// Merges all complete trees by function name, which is slow but needs the least memory. Trees that have only a server's heaviest nodes
     /// are not merged, because each has its own upper bound for the omitted nodes.
-    pub fn shrink(&mut self) {
+    pub fn merge_complete_trees(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
             tree.merge_into(&mut self.merged);
         }
@@ -179,13 +180,13 @@ impl TreeSet {
 
     /// Merges all complete trees by function name, and returns the result. Trees that have only a server's heaviest nodes are left out.
     pub fn into_tree(mut self) -> Tree {
-        self.shrink();
+        self.merge_complete_trees();
         self.merged
     }
 
     /// Merges the complete trees into a single tree with its own call trie. This form takes the least memory, and is the fastest for later
     /// queries to reuse. Returns false and leaves the trees unmerged if the result would need more than twice `bytes_max`.
-    pub fn compact(&mut self, bytes_max: usize) -> bool {
+    pub fn try_merge_into_single_tree(&mut self, bytes_max: usize) -> bool {
         let mut trees = std::mem::replace(self, Self::new(self.demand.clone())).into_trees();
         if let [tree] = &mut trees[..] {
             tree.detach();
@@ -198,7 +199,7 @@ impl TreeSet {
     }
 
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
-    pub fn merge_bytes(&self, max_nodes: usize) -> usize {
+    pub fn estimate_search_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
         // The search first converts `self.merged` to the form of the other trees, which needs a copy and scratch arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)

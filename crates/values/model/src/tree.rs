@@ -22,14 +22,14 @@ use self::names::NameInterner;
 use self::numbering::IdMap;
 use crate::{ErrorCode, HasErrorCode};
 
-pub use self::bars::OTHER;
+pub use self::bars::TRUNCATED_NODE_NAME;
 pub(crate) use self::bars::{Bar, Drawable, Label};
 pub(crate) use self::drawn::DrawnNodes;
 pub(crate) use self::reader::Reader;
 pub use self::view::{TreeView, ViewNode};
 
 /// Index of the virtual root.
-pub const ROOT: u32 = 0;
+pub const ROOT_NODE: u32 = 0;
 
 /// An exact (never truncated) tree of function names.
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl HasErrorCode for TreeDecodeError {
 impl Default for Tree {
     fn default() -> Self {
         Self {
-            nodes: vec![Node { parent: ROOT, name: u32::MAX, value: 0 }],
+            nodes: vec![Node { parent: ROOT_NODE, name: u32::MAX, value: 0 }],
             names: NameInterner::default(),
             children: HashTable::new(),
             hasher: foldhash::fast::RandomState::default(),
@@ -79,7 +79,7 @@ impl Default for Tree {
 impl PartialEq for Tree {
     /// Trees are equal if they have the same paths and values, regardless of insertion order.
     fn eq(&self, other: &Self) -> bool {
-        self.stacks() == other.stacks()
+        self.folded_stacks() == other.folded_stacks()
     }
 }
 
@@ -120,7 +120,7 @@ impl Tree {
 
     /// Counts the nodes that remain after truncation to the `max_nodes` heaviest. All nodes that tie with the lightest of those are kept,
     /// so the count can be much larger than `max_nodes`.
-    pub fn count_drawn(&self, max_nodes: Option<usize>) -> usize {
+    pub fn count_nodes_after_truncation(&self, max_nodes: Option<usize>) -> usize {
         let totals = self.totals();
         let min = truncation_threshold(&totals[1..], max_nodes);
         totals[1..].iter().filter(|total| **total != 0 && **total >= min).count()
@@ -133,12 +133,12 @@ impl Tree {
 
     /// Adds a value to the last node of a path, given root first. An empty path is ignored.
     pub fn add<'a>(&mut self, path: impl IntoIterator<Item = &'a str>, value: i64) {
-        let mut node = ROOT;
+        let mut node = ROOT_NODE;
         for name in path {
             let name = self.names.intern(name);
             node = self.child(node, name);
         }
-        if node != ROOT {
+        if node != ROOT_NODE {
             self.add_value(node, value);
         }
     }
@@ -147,7 +147,7 @@ impl Tree {
     /// parent, or it is skipped with its whole subtree.
     pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = (u32, u32, &'a str, i64)>) {
         let mut own = IdMap::default();
-        own.set(ROOT, ROOT);
+        own.set(ROOT_NODE, ROOT_NODE);
         for (id, parent, name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };
             let name = self.names.intern(name);
@@ -158,14 +158,14 @@ impl Tree {
     }
 
     /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text` only once per name.
-    pub fn merge_named<'a>(
+    pub fn merge_nodes_with_name_ids<'a>(
         &mut self,
         nodes: impl Iterator<Item = (u32, u32, u32, i64)>,
         mut text: impl FnMut(u32) -> &'a str,
     ) {
         let mut own = IdMap::default();
         let mut names = IdMap::default();
-        own.set(ROOT, ROOT);
+        own.set(ROOT_NODE, ROOT_NODE);
         for (id, parent, their_name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };
             let name = names.get(their_name).unwrap_or_else(|| {
@@ -184,15 +184,15 @@ impl Tree {
         if self.is_empty() {
             self.clone_from(other);
         } else {
-            self.merge_numbered(other);
+            self.merge_and_map_node_ids(other);
         }
     }
 
     /// Merges `other` into this tree. For each node of `other`, it returns the index of the corresponding node in this tree.
-    pub fn merge_numbered(&mut self, other: &Self) -> Vec<u32> {
+    pub fn merge_and_map_node_ids(&mut self, other: &Self) -> Vec<u32> {
         let names: Vec<u32> =
             (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
-        let mut own = vec![ROOT; other.nodes.len()];
+        let mut own = vec![ROOT_NODE; other.nodes.len()];
         for (at, node) in other.nodes.iter().enumerate().skip(1) {
             let merged = self.child(own[node.parent as usize], names[node.name as usize]);
             self.add_value(merged, node.value);
@@ -202,13 +202,13 @@ impl Tree {
     }
 
     /// The folded stacks: each path with a non-zero self value, joined by `;`.
-    pub fn stacks(&self) -> BTreeMap<String, i64> {
+    pub fn folded_stacks(&self) -> BTreeMap<String, i64> {
         let mut stacks = BTreeMap::new();
         let mut paths = vec![String::new(); self.nodes.len()];
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
             let above = &paths[node.parent as usize];
             let name = self.names.get(node.name);
-            paths[at] = if node.parent == ROOT { name.to_string() } else { format!("{above};{name}") };
+            paths[at] = if node.parent == ROOT_NODE { name.to_string() } else { format!("{above};{name}") };
             if node.value != 0 {
                 let sum = stacks.entry(paths[at].clone()).or_insert(0_i64);
                 *sum = sum.wrapping_add(node.value);
@@ -224,7 +224,7 @@ impl Tree {
 
     /// Like [`iter`](Self::iter), but yields the id of each name instead of its text. A caller can then process each name once, instead of
     /// once per node.
-    pub fn iter_ids(&self) -> impl ExactSizeIterator<Item = (u32, u32, i64)> + DoubleEndedIterator + Clone {
+    pub fn iter_with_name_ids(&self) -> impl ExactSizeIterator<Item = (u32, u32, i64)> + DoubleEndedIterator + Clone {
         self.nodes[1..].iter().map(|node| (node.parent, node.name, node.value))
     }
 
@@ -278,7 +278,7 @@ impl Tree {
     /// For each node, whether its subtree has a non-zero value.
     fn live(&self) -> Vec<bool> {
         let mut live: Vec<bool> = self.nodes.iter().map(|node| node.value != 0).collect();
-        for at in (1..self.nodes.len()).rev().filter(|at| self.nodes[*at].parent != ROOT) {
+        for at in (1..self.nodes.len()).rev().filter(|at| self.nodes[*at].parent != ROOT_NODE) {
             live[self.nodes[at].parent as usize] |= live[at];
         }
         live
@@ -309,20 +309,20 @@ impl Tree {
     }
 
     /// The text of a name id.
-    pub fn name(&self, name: u32) -> &str {
+    pub fn name_text(&self, name: u32) -> &str {
         self.names.get(name)
     }
 
     /// Returns a node's name together with the small id by which drawing code looks it up. The root has an empty name and a reserved id.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
         match node {
-            ROOT => Label::ROOT,
+            ROOT_NODE => Label::ROOT,
             _ => Label { id: self.nodes[node as usize].name + Label::FIRST_NAME, text: self.name_of(node) },
         }
     }
 
     pub(crate) fn name_of(&self, node: u32) -> &str {
-        if node == ROOT { "" } else { self.names.get(self.nodes[node as usize].name) }
+        if node == ROOT_NODE { "" } else { self.names.get(self.nodes[node as usize].name) }
     }
 }
 

@@ -78,12 +78,12 @@ impl UsageGroups {
     }
 
     /// The groups as they are configured: a map from names to selectors.
-    pub fn configs(&self) -> BTreeMap<String, String> {
+    pub fn selectors_by_name(&self) -> BTreeMap<String, String> {
         self.groups.iter().map(|group| (group.name.clone(), group.selector.to_string())).collect()
     }
 
     /// Returns the usage groups that a series belongs to. Unlike in queries, a matcher never matches a missing label.
-    pub fn matching(&self, labels: &[(String, String)]) -> Vec<UsageGroup> {
+    pub fn groups_of_series(&self, labels: &[(String, String)]) -> Vec<UsageGroup> {
         let value = |name: &str| labels.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
         let belongs = |group: &&Group| {
             group.selector.matchers().iter().all(|one| value(one.name()).is_some_and(|text| one.matches_value(text)))
@@ -122,10 +122,10 @@ fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
 /// The share of profiles to keep, by usage group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Sampling {
+pub struct SamplingRules {
     /// The sampling rule of each usage group. The key is the group's name, either as configured or with its placeholders filled in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub usage_groups: BTreeMap<String, GroupSampling>,
+    pub usage_groups: BTreeMap<String, GroupSamplingRule>,
     /// If true, a dropped profile's totals are still stored, without stacks and with the label `__sampled__="true"`.
     pub keep_stripped_profiles: bool,
 }
@@ -133,12 +133,12 @@ pub struct Sampling {
 /// The sampling rule of one usage group.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct GroupSampling {
+pub struct GroupSamplingRule {
     /// Share of the profiles that is kept, from 0 to 1.
     pub probability: f64,
 }
 
-impl Sampling {
+impl SamplingRules {
     /// Whether all probabilities are between 0 and 1.
     pub fn is_valid(&self) -> bool {
         self.usage_groups.values().all(|group| (0.0..=1.0).contains(&group.probability))
@@ -154,7 +154,7 @@ impl Sampling {
     ///
     /// The lowest probability wins. Groups whose names are built from label values are considered only if no group with a fixed name has a
     /// rule.
-    pub fn rule<'a>(&self, groups: &'a [UsageGroup]) -> Option<(&'a UsageGroup, f64)> {
+    pub fn find_keep_probability<'a>(&self, groups: &'a [UsageGroup]) -> Option<(&'a UsageGroup, f64)> {
         let of = |group: &'a UsageGroup| {
             let known = self.usage_groups.get(&group.name);
             known.or_else(|| self.usage_groups.get(group.template.as_ref()?)).map(|known| (group, known.probability))
@@ -189,7 +189,7 @@ mod tests {
         ])
         .unwrap();
         let names = |text: &str| {
-            groups.matching(&labels(text)).into_iter().map(|group| group.name).collect::<Vec<_>>().join(", ")
+            groups.groups_of_series(&labels(text)).into_iter().map(|group| group.name).collect::<Vec<_>>().join(", ")
         };
         assert_eq!(names("service_name=shop-web"), "shop");
         assert_eq!(names("service_name=x env=prod team=a"), "not dev, team a");
@@ -210,11 +210,12 @@ mod tests {
     fn the_lowest_share_counts_and_plain_names_come_first() {
         let groups = groups(&[("a", "{}"), ("b", "{}"), ("t ${labels.team}", "{}")]).unwrap();
         let of = |rules: &[(&str, f64)]| {
-            let rule =
-                |(name, probability): &(&str, f64)| ((*name).to_owned(), GroupSampling { probability: *probability });
-            let sampling = Sampling { usage_groups: rules.iter().map(rule).collect(), ..Sampling::default() };
-            let groups = groups.matching(&labels("team=x"));
-            sampling.rule(&groups).map(|(group, probability)| (group.name.clone(), probability))
+            let rule = |(name, probability): &(&str, f64)| {
+                ((*name).to_owned(), GroupSamplingRule { probability: *probability })
+            };
+            let sampling = SamplingRules { usage_groups: rules.iter().map(rule).collect(), ..SamplingRules::default() };
+            let groups = groups.groups_of_series(&labels("team=x"));
+            sampling.find_keep_probability(&groups).map(|(group, probability)| (group.name.clone(), probability))
         };
         let rule = |name: &str, probability| Some((name.to_owned(), probability));
         assert_eq!(of(&[]), None);

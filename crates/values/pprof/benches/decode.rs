@@ -2,8 +2,8 @@
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_model::ProfileId;
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{Decoder, ProfileLimits};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_testkit::profile::{gunzip, gzip};
 use flamelake_testkit::{ProfileBuilder, shared_file};
 use std::hint::black_box;
@@ -33,7 +33,7 @@ fn synthetic(builder: ProfileBuilder, stacks: usize, depth: usize, columns: usiz
             .collect();
         profile.stack(&frames.join(";"), &values)
     });
-    gzip(&profile.plain(), 6)
+    gzip(&profile.encode_uncompressed(), 6)
 }
 
 /// Copies of the profile with shuffled samples. With a single input, the branch predictor would learn it and the benchmark would look too
@@ -100,11 +100,12 @@ fn decode(c: &mut Criterion) {
     let series = [("__name__".to_owned(), "n".to_owned()), ("service_name".to_owned(), "s".to_owned())];
     for (name, bytes) in inputs() {
         let plain = gunzip(&bytes);
-        let mut decoder = Decoder::new();
+        let mut decoder = ProfileDecoder::new();
         let mut out = Vec::new();
         let packed = shuffled(&plain);
         let plains: Vec<Vec<u8>> = packed.iter().map(|bytes| gunzip(bytes)).collect();
-        let mut frames = |bytes: &[u8]| decoder.frames(bytes, &series, &limits, ProfileId([0; 16])).unwrap();
+        let mut frames =
+            |bytes: &[u8]| decoder.decode_to_profile_frames(bytes, &series, &limits, ProfileId([0; 16])).unwrap();
         let decoded: Vec<_> = packed.iter().flat_map(|bytes| frames(bytes)).collect();
         let encoded: Vec<Vec<u8>> = decoded
             .iter()
@@ -128,7 +129,7 @@ fn decode(c: &mut Criterion) {
                 out.len()
             })
         });
-        group.bench_function("frame decode", |b| b.iter(|| Frame::decode(&encoded[next()]).unwrap()));
+        group.bench_function("frame decode", |b| b.iter(|| ProfileFrame::decode(&encoded[next()]).unwrap()));
         group.finish();
     }
 }
@@ -149,10 +150,12 @@ fn growth(c: &mut Criterion) {
         let mut group = c.benchmark_group(format!("growth-decode-{kernel}"));
         for (size, stacks) in [("n", 2_000), ("2n", 4_000)] {
             let bytes = synthetic(ProfileBuilder::heap(), stacks, depth, 4);
-            let mut decoder = Decoder::new();
+            let mut decoder = ProfileDecoder::new();
             group.throughput(Throughput::Elements(stacks as u64));
             group.bench_function(size, |b| {
-                b.iter(|| decoder.frames(black_box(&bytes), &series, &limits, ProfileId([0; 16])).unwrap())
+                b.iter(|| {
+                    decoder.decode_to_profile_frames(black_box(&bytes), &series, &limits, ProfileId([0; 16])).unwrap()
+                })
             });
         }
         group.finish();

@@ -1,11 +1,11 @@
 //! The start time, duration and sampling period of the profiles that make up a merged profile. Partial results carry them in the
 //! corresponding pprof fields.
 
-use crate::scan::RawProfile;
+use crate::scan::ScannedProfile;
 
 /// Start, duration and period of a set of profiles, combined as `go tool pprof` does when it merges files. 0 = unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Coverage {
+pub struct MergedProfileTiming {
     /// Start of the earliest profile, nanoseconds since the epoch.
     pub time_nanos: i64,
     /// Total duration of all profiles, in nanoseconds.
@@ -14,7 +14,7 @@ pub struct Coverage {
     pub period: i64,
 }
 
-impl Coverage {
+impl MergedProfileTiming {
     /// Extends the time span and period to include `other`.
     pub fn add(&mut self, other: Self) {
         if self.time_nanos == 0 || (other.time_nanos != 0 && other.time_nanos < self.time_nanos) {
@@ -24,8 +24,8 @@ impl Coverage {
         self.period = self.period.max(other.period);
     }
 
-    pub(crate) fn from_profile(profile: &RawProfile) -> Self {
-        let RawProfile { time_nanos, duration_nanos, period, .. } = *profile;
+    pub(crate) fn from_profile(profile: &ScannedProfile) -> Self {
+        let ScannedProfile { time_nanos, duration_nanos, period, .. } = *profile;
         Self { time_nanos, duration_nanos, period }
     }
 }

@@ -7,16 +7,16 @@ use flamelake_model::source_map::ScriptFrame;
 use flamelake_model::{ProfileId, label_name};
 
 use crate::error::DecodeError;
-use crate::frame::Frame;
+use crate::frame::ProfileFrame;
 use crate::inflate::Inflater;
 use crate::language::Language;
 use crate::normalise::NormalisedSamples;
 use crate::prune::prune;
 use crate::sample_types;
-use crate::scan::{RawProfile, RawSample};
+use crate::scan::{RawSample, ScannedProfile};
 use crate::split::frames::{FrameWriter, Source};
-use crate::split::{Split, split};
-use crate::tables::Tables;
+use crate::split::{SamplesByLabels, split};
+use crate::tables::ProfileTables;
 use crate::texts::StringBuffers;
 use crate::validate::{ProfileLimits, validate};
 use crate::{function_names, go_fixes, numeric_ids};
@@ -39,7 +39,7 @@ pub struct ProfileStats {
     pub time_nanos: i64,
 }
 
-/// The string data and content hash of a profile that was converted from another format to [`Tables`]. They replace the bytes of a
+/// The string data and content hash of a profile that was converted from another format to [`ProfileTables`]. They replace the bytes of a
 /// pprof message, which such a profile does not have.
 #[derive(Debug)]
 struct TableContent {
@@ -47,12 +47,12 @@ struct TableContent {
     content_hash: [u8; 16],
 }
 
-/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`take`](Self::take) first, then the other steps in the order listed
+/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_tables`](Self::load_tables) first, then the other steps in the order listed
 /// here.
 #[derive(Debug, Default)]
-pub struct Decoder {
+pub struct ProfileDecoder {
     inflater: Inflater,
-    profile: RawProfile,
+    profile: ScannedProfile,
     /// Size of the uncompressed message.
     bytes: usize,
     /// Set if the profile was converted from another format. `None` if it arrived as a pprof message, which is then in the decompression
@@ -65,7 +65,7 @@ pub struct Decoder {
     writer: FrameWriter,
 }
 
-impl Decoder {
+impl ProfileDecoder {
     /// Creates a decoder with empty buffers.
     pub fn new() -> Self {
         Self::default()
@@ -79,8 +79,8 @@ impl Decoder {
         self.release_memory();
         self.rewritten.clear();
         let limit = if limit == 0 { u32::MAX as usize - 1 } else { limit };
-        let message = self.inflater.run(bytes, limit)?;
-        self.profile.scan(message).map_err(|error| error.or_foreign(message))?;
+        let message = self.inflater.decompress(bytes, limit)?;
+        self.profile.scan(message).map_err(|error| error.with_detected_format(message))?;
         self.bytes = message.len();
         Ok(self.stats())
     }
@@ -89,13 +89,13 @@ impl Decoder {
     ///
     /// # Errors
     /// If the profile is too large.
-    pub fn take(&mut self, tables: Tables, limit: usize) -> Result<ProfileStats, DecodeError> {
+    pub fn load_tables(&mut self, tables: ProfileTables, limit: usize) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        if limit > 0 && tables.bytes() > limit {
+        if limit > 0 && tables.estimated_pprof_bytes() > limit {
             return Err(DecodeError::TooLarge { limit });
         }
-        self.bytes = tables.bytes();
+        self.bytes = tables.estimated_pprof_bytes();
         let content_hash = tables.content_hash().to_be_bytes();
         self.tables = Some(TableContent { texts: tables.texts, content_hash });
         self.profile = tables.profile;
@@ -110,13 +110,13 @@ impl Decoder {
         }
     }
 
-    /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`Tables`].
-    pub fn content(&self) -> &[u8] {
+    /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
+    pub fn identifying_bytes(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
     /// Detects the language from the series label `pyroscope_spy`, or else from the profile's strings.
-    pub fn language(&self, series_labels: &[(String, String)]) -> Language {
+    pub fn detect_language(&self, series_labels: &[(String, String)]) -> Language {
         language_of_sdk(series_labels).unwrap_or_else(|| {
             let texts = self.texts();
             Language::from_texts(self.profile.strings.iter().map(|span| texts.get(*span)))
@@ -150,7 +150,7 @@ impl Decoder {
     }
 
     /// Repairs a Go profile. Call it only for [`Language::Go`].
-    pub fn fix_go(&mut self) {
+    pub fn repair_go_profile(&mut self) {
         let message = message(&self.inflater, self.tables.as_ref());
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
         let texts = StringBuffers { message, rewritten: &self.rewritten };
@@ -161,7 +161,7 @@ impl Decoder {
     /// unchanged, because dashboards depend on them.
     pub fn repair(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
-            self.fix_go();
+            self.repair_go_profile();
         }
         let message = message(&self.inflater, self.tables.as_ref());
         numeric_ids::write_as_text(&mut self.profile, message, &mut self.rewritten);
@@ -180,7 +180,7 @@ impl Decoder {
     /// Whether the profile has the header that Go's `pprof.NewProfile` writes. Such a profile is a
     /// snapshot of the objects that exist at one moment.
     pub fn is_go_snapshot(&self) -> bool {
-        let RawProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
+        let ScannedProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;
         };
         let is_event = || {
@@ -221,7 +221,7 @@ impl Decoder {
 
     /// Replaces all samples with a single sample that holds their sums and has no stack or labels. Sums saturate. Negative values count as
     /// 0, as in [`normalise`](Self::normalise).
-    pub fn strip(&mut self) {
+    pub fn collapse_to_totals(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
         for sample in &self.profile.samples {
@@ -248,7 +248,7 @@ impl Decoder {
     }
 
     /// Number of negative values that [`normalise`](Self::normalise) replaced with 0.
-    pub fn negative_values(&self) -> u64 {
+    pub fn count_negative_values(&self) -> u64 {
         self.normalised.negatives
     }
 
@@ -256,7 +256,7 @@ impl Decoder {
     ///
     /// # Errors
     /// If the labels of all groups are too large together.
-    pub fn split(&self, series_labels: &[(String, String)]) -> Result<Split, DecodeError> {
+    pub fn group_samples_by_labels(&self, series_labels: &[(String, String)]) -> Result<SamplesByLabels, DecodeError> {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
@@ -267,7 +267,11 @@ impl Decoder {
     ///
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
-    pub fn into_frames(&mut self, split: &Split, id: ProfileId) -> Result<Vec<Frame>, DecodeError> {
+    pub fn into_profile_frames(
+        &mut self,
+        split: &SamplesByLabels,
+        id: ProfileId,
+    ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let texts =
             StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
         let source = Source { profile: &self.profile, texts, normalised: &self.normalised };
@@ -279,22 +283,22 @@ impl Decoder {
     ///
     /// # Errors
     /// The error of the first step that fails.
-    pub fn frames(
+    pub fn decode_to_profile_frames(
         &mut self,
         bytes: &[u8],
         series_labels: &[(String, String)],
         limits: &ProfileLimits,
         id: ProfileId,
-    ) -> Result<Vec<Frame>, DecodeError> {
+    ) -> Result<Vec<ProfileFrame>, DecodeError> {
         self.decode(bytes, limits.max_profile_size_bytes)?;
-        let language = self.language(series_labels);
+        let language = self.detect_language(series_labels);
         self.validate(limits)?;
         self.repair(language, series_labels);
         if self.normalise() == 0 {
             return Ok(Vec::new());
         }
-        let split = self.split(series_labels)?;
-        self.into_frames(&split, id)
+        let split = self.group_samples_by_labels(series_labels)?;
+        self.into_profile_frames(&split, id)
     }
 
     fn texts(&self) -> StringBuffers<'_> {
@@ -311,7 +315,7 @@ impl Decoder {
         self.tables = None;
         self.inflater.shrink_to(KEPT_BYTES_MAX);
         if self.profile.capacity_items() > KEPT_ITEMS_MAX {
-            self.profile = RawProfile::default();
+            self.profile = ScannedProfile::default();
             self.normalised = NormalisedSamples::default();
             self.writer = FrameWriter::default();
         }
@@ -324,5 +328,5 @@ fn message<'a>(inflater: &'a Inflater, tables: Option<&'a TableContent>) -> &'a 
 }
 
 fn language_of_sdk(series_labels: &[(String, String)]) -> Option<Language> {
-    Language::from_spy(&series_labels.iter().find(|(name, _)| name == label_name::PYROSCOPE_SPY)?.1)
+    Language::from_pyroscope_spy_label(&series_labels.iter().find(|(name, _)| name == label_name::PYROSCOPE_SPY)?.1)
 }

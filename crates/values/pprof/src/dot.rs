@@ -9,7 +9,7 @@ use crate::merge::PprofBuilder;
 
 /// Before a DOT graph is built, the profile's call tree is truncated to this many nodes, or to the requested number of graph nodes if that
 /// is larger.
-pub const DOT_SOURCE_NODES: usize = 512;
+pub const DOT_INPUT_TREE_NODES: usize = 512;
 /// Default number of nodes in the graph.
 pub const DOT_NODES_DEFAULT: usize = 100;
 
@@ -31,7 +31,7 @@ struct Weight {
 /// Draws the `max_nodes` heaviest functions. Returns an empty string if the profile has no samples.
 ///
 /// `title` is the graph's name (the profile type), and `unit` is the unit of the values.
-pub fn dot(profile: &PprofBuilder, title: &str, unit: &str, max_nodes: usize) -> String {
+pub fn render_dot_graph(profile: &PprofBuilder, title: &str, unit: &str, max_nodes: usize) -> String {
     if profile.is_empty() {
         return String::new();
     }

@@ -19,10 +19,10 @@ mod unchecked;
 
 use flamelake_model::ProfileId;
 
-pub use codec::{FrameError, FrameHeader};
+pub use codec::{ProfileFrameError, ProfileFrameHeader};
 pub(crate) use unchecked::UncheckedStrings;
 
-/// Index into [`Frame::strings`]; 0 is the empty string.
+/// Index into [`ProfileFrame::strings`]; 0 is the empty string.
 pub type StringRef = u32;
 
 /// Strings stored in one contiguous buffer and addressed by index.
@@ -122,7 +122,7 @@ pub struct Function {
 /// A function and a line in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Line {
-    /// Index into [`Frame::functions`].
+    /// Index into [`ProfileFrame::functions`].
     pub function: u32,
     /// Line number.
     pub line: i64,
@@ -131,23 +131,23 @@ pub struct Line {
 /// A code location: an address, a source line, or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Location {
-    /// Index into [`Frame::mappings`].
+    /// Index into [`ProfileFrame::mappings`].
     pub mapping: u32,
     /// The address, or 0 if it is unknown. If the location has function names, the address and its mapping have been shifted to a range
     /// that is the same in every process.
     pub address: u64,
     /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,
-    /// Index of the location's first line in [`Frame::lines`]. The innermost inlined function comes
+    /// Index of the location's first line in [`ProfileFrame::lines`]. The innermost inlined function comes
     /// first.
     pub lines_start: u32,
-    /// End of the location's lines in [`Frame::lines`], exclusive.
+    /// End of the location's lines in [`ProfileFrame::lines`], exclusive.
     pub lines_end: u32,
 }
 
 /// The samples of a profile that have the same labels. They are stored as one series per sample type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Group {
+pub struct SampleGroup {
     /// Series labels sorted by name, without those derived from the sample type (`__type__`, `__unit__`, `__profile_type__`).
     /// They include `service_name`, `__service_name__`, `__name__`, and `__period_type__`/`__period_unit__` unless empty.
     pub labels: Vec<(StringRef, StringRef)>,
@@ -159,7 +159,7 @@ pub struct Group {
 
 /// One normalised profile of one service. The `sample_*` vectors run in parallel; the others are tables that are referenced by index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frame {
+pub struct ProfileFrame {
     /// The profile's id. A retried push has the same id, which is how duplicates are detected.
     pub id: ProfileId,
     /// When the profile was taken, in nanoseconds since the epoch.
@@ -191,7 +191,7 @@ pub struct Frame {
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
     /// The label sets, each with its range of samples.
-    pub groups: Vec<Group>,
+    pub groups: Vec<SampleGroup>,
     /// The stack index of each sample.
     pub sample_stacks: Vec<u32>,
     /// The values in row-major order: `sample_types.len()` values per sample.
@@ -202,7 +202,7 @@ pub struct Frame {
     pub sample_traces: Vec<[u8; 16]>,
 }
 
-impl Frame {
+impl ProfileFrame {
     /// Location indexes of a stack, leaf first.
     pub fn stack(&self, stack: u32) -> &[u32] {
         let stack = stack as usize;

@@ -2,10 +2,10 @@
 //! have different names (docs/ingest.md#names-of-functions).
 
 use flamelake_model::frame_name::FrameName;
-use flamelake_model::package::is_script;
+use flamelake_model::package::is_script_file;
 use hashbrown::HashMap;
 
-use crate::scan::RawProfile;
+use crate::scan::ScannedProfile;
 use crate::texts::{StringBuffers, add_text};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
@@ -18,7 +18,7 @@ const NAMES_BYTES_MAX: usize = 8 << 20;
 
 /// Moves file names and line numbers that are embedded in function names to their own fields, and
 /// removes embedded addresses.
-pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+pub(crate) fn split_names(profile: &mut ScannedProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let mut known = Map::default();
     let mut lines = Map::default();
     for function in &mut profile.functions {
@@ -47,7 +47,7 @@ pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &
 
 /// In scripting languages, functions in different files often have the same name. This appends the file name to such functions. Special
 /// methods such as `__init__` always get the file name, because most classes have them.
-pub(crate) fn disambiguate_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+pub(crate) fn disambiguate_names(profile: &mut ScannedProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let texts = StringBuffers { message, rewritten };
     let text = |at: i64| {
         str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|bytes| bytes.len() <= TEXT_BYTES_MAX)?)
@@ -55,7 +55,7 @@ pub(crate) fn disambiguate_names(profile: &mut RawProfile, message: &[u8], rewri
     };
     // Each entry is the name, the last part of the path, the whole path, the start line, and the index of the function.
     let mut all = Vec::from_iter(profile.functions.iter().enumerate().filter_map(|(at, function)| {
-        let file = text(function.filename).filter(|file| is_script(file))?;
+        let file = text(function.filename).filter(|file| is_script_file(file))?;
         Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
     }));
     all.sort_unstable();

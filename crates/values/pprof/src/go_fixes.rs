@@ -6,7 +6,7 @@ use hashbrown::{HashMap, HashTable};
 use memchr::{memchr, memmem};
 
 use crate::id_map::ABSENT;
-use crate::scan::{RawProfile, Span};
+use crate::scan::{ScannedProfile, Span};
 use crate::texts::StringBuffers;
 
 type State = foldhash::fast::RandomState;
@@ -15,7 +15,7 @@ const OPEN: &[u8] = b"[go.shape.";
 
 /// Whether a stored function is an instantiation of a generic Go function. If so, the type arguments were removed from `name`, but are
 /// still in `system_name`.
-pub fn is_go_instance(name: &str, system_name: &str) -> bool {
+pub fn is_go_generic_instantiation(name: &str, system_name: &str) -> bool {
     name != system_name && system_name.contains("[go.shape.")
 }
 
@@ -23,7 +23,7 @@ pub fn is_go_instance(name: &str, system_name: &str) -> bool {
 /// Changed strings are appended to `rewritten`.
 ///
 /// In a CPU profile, the full name of a function is kept as its system name, because profile-guided optimisation needs it.
-pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+pub(crate) fn remove_type_parameters(profile: &mut ScannedProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     if !may_have_groups(&profile.strings, message) {
         return;
     }
@@ -52,7 +52,7 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
 
 /// Stores each function's full name, with type arguments, as its system name. `originals` holds the
 /// full names by string index.
-fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, State>) {
+fn keep_full_names(profile: &mut ScannedProfile, originals: &HashMap<i64, Span, State>) {
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
@@ -108,7 +108,7 @@ fn group_len(text: &[u8]) -> Option<usize> {
 }
 
 /// Deduplicates strings, then functions, then locations. References to a duplicate are redirected to its first occurrence.
-fn merge_equal(profile: &mut RawProfile, texts: StringBuffers<'_>) {
+fn merge_equal(profile: &mut ScannedProfile, texts: StringBuffers<'_>) {
     let canonical = equal_strings(profile, texts);
     profile
         .remap_strings(|at| usize::try_from(at).ok().and_then(|at| canonical.get(at)).map_or(at, |at| i64::from(*at)));
@@ -117,7 +117,7 @@ fn merge_equal(profile: &mut RawProfile, texts: StringBuffers<'_>) {
 }
 
 /// For each string, the index of its first occurrence.
-fn equal_strings(profile: &RawProfile, texts: StringBuffers<'_>) -> Vec<u32> {
+fn equal_strings(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Vec<u32> {
     let state = State::default();
     let text = |at: u32| texts.get(profile.strings[at as usize]);
     let hash = |text: &[u8]| std::hash::BuildHasher::hash_one(&state, text);
@@ -129,7 +129,7 @@ fn equal_strings(profile: &RawProfile, texts: StringBuffers<'_>) -> Vec<u32> {
         .collect()
 }
 
-fn merge_functions(profile: &mut RawProfile) {
+fn merge_functions(profile: &mut ScannedProfile) {
     let mut first: HashMap<(i64, i64, i64, i64), u64, State> =
         HashMap::with_capacity_and_hasher(profile.functions.len(), State::default());
     let mut moved: HashMap<u64, u64, State> = HashMap::default();
@@ -147,7 +147,7 @@ fn merge_functions(profile: &mut RawProfile) {
     }
 }
 
-fn merge_locations(profile: &mut RawProfile) {
+fn merge_locations(profile: &mut ScannedProfile) {
     let state = State::default();
     let locations = &profile.locations;
     let lines = &profile.lines;

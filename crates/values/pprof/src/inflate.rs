@@ -43,7 +43,7 @@ impl std::fmt::Debug for Inflater {
 }
 
 impl Inflater {
-    /// The output of the last [`run`](Self::run).
+    /// The output of the last [`decompress`](Self::decompress).
     pub fn bytes(&self) -> &[u8] {
         &self.buffer[..self.used]
     }
@@ -57,7 +57,7 @@ impl Inflater {
     /// # Errors
     /// [`DecodeError::TooLarge`] above the limit. [`DecodeError::Gzip`] if the stream is truncated, damaged, followed by garbage, or has
     /// more than three layers.
-    pub fn run(&mut self, input: &[u8], limit: usize) -> Result<&[u8], DecodeError> {
+    pub fn decompress(&mut self, input: &[u8], limit: usize) -> Result<&[u8], DecodeError> {
         self.used = 0;
         if input.starts_with(&MAGIC) {
             self.gzip(input, limit)?

@@ -1,8 +1,9 @@
 //! Converts pprof bytes to *profile frames*, the normalised form that is sent to ingesters. It also merges samples back into pprof. No I/O,
 //! no async.
 //!
-//! For ingestion, each thread reuses one [`Decoder`]. It starts with `decode` (decompress and scan), or with `take` for the [`Tables`] of
-//! other formats. The remaining steps are `language` → `validate` → `fix_go` → `normalise` → `split` → `into_frames`.
+//! For ingestion, each thread reuses one [`ProfileDecoder`]. It starts by decompressing and scanning a pprof body, or with the
+//! [`ProfileTables`] of another format. It then detects the language, validates the profile, repairs known faults of Go profiles,
+//! normalises it, groups its samples by their labels, and encodes each group as a frame.
 //!
 //! For queries, [`PprofBuilder`] merges samples and writes pprof.
 
@@ -40,18 +41,18 @@ mod append;
 mod dot;
 
 pub use append::{FieldValue, append_field};
-pub use coverage::Coverage;
-pub use decoder::{Decoder, ProfileStats};
-pub use dot::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, dot};
+pub use coverage::MergedProfileTiming;
+pub use decoder::{ProfileDecoder, ProfileStats};
+pub use dot::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, render_dot_graph};
 pub use error::{DecodeError, RejectReason};
-pub use go_fixes::is_go_instance;
+pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
-pub use merge::{FunctionParts, LABEL_MARKER, MappingParts, MappingRef, PprofBuilder, PprofMeta};
+pub use merge::{FunctionParts, LABEL_MARKER_FUNCTION_NAME, MappingParts, MappingRef, PprofBuilder, PprofMeta};
 pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
-pub use split::{Split, SplitGroup};
+pub use split::{LabelledSampleGroup, SamplesByLabels};
 pub use sum::PprofSum;
-pub use tables::{FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
+pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
 pub use truncate::ExpectedTruncation;
-pub use unnamed::unnamed_frame;
+pub use unnamed::name_unsymbolised_frame;
 pub use validate::ProfileLimits;
-pub use write::finish_encoded;
+pub use write::append_metadata_to_encoded;

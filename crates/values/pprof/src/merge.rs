@@ -8,23 +8,23 @@
 //! If two runs loaded a binary at different addresses, the addresses are rebased with their mapping. Apart from the order of samples, the
 //! result does not depend on how the input was divided into parts.
 
-use flamelake_model::query::GoPgo;
+use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use hashbrown::{HashMap, HashTable};
 
-use crate::coverage::Coverage;
+use crate::coverage::MergedProfileTiming;
 use crate::error::DecodeError;
 use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
-use crate::scan::RawProfile;
-use crate::unnamed::unnamed_frame;
+use crate::scan::ScannedProfile;
+use crate::unnamed::name_unsymbolised_frame;
 
 type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
 /// The function name that identifies the locations created by [`PprofBuilder::intern_label_marker`].
-pub const LABEL_MARKER: &str = "\0label";
+pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -93,8 +93,8 @@ impl PprofMeta {
     }
 
     /// Metadata for a pprof file, with the real time, duration and period of the merged profiles.
-    pub fn for_file(profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> Self {
-        let Coverage { time_nanos, duration_nanos, period } = coverage;
+    pub fn for_file(profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> Self {
+        let MergedProfileTiming { time_nanos, duration_nanos, period } = coverage;
         let time_nanos = if time_nanos == 0 { end.to_ns().0 } else { time_nanos };
         Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, end) }
     }
@@ -117,22 +117,22 @@ pub struct PprofBuilder {
     function_index: HashMap<Function, u32, State>,
     location_index: HashTable<u32>,
     stack_index: HashTable<u32>,
-    go_pgo: Option<GoPgo>,
+    go_pgo: Option<GoPgoOptions>,
     /// Caches the result of the method `callee` for each leaf location: a copy of the location without its line number.
     callees: HashMap<u32, u32, State>,
     state: State,
-    coverage: Coverage,
+    coverage: MergedProfileTiming,
 }
 
 impl PprofBuilder {
     /// Returns the earliest start, the total duration and the longest sampling period of the profiles merged so far.
-    pub fn coverage(&self) -> Coverage {
+    pub fn merged_timing(&self) -> MergedProfileTiming {
         self.coverage
     }
 
     /// Records the time span and period of profiles whose samples are added through
-    /// [`sample`](Self::sample).
-    pub fn add_coverage(&mut self, profiles: Coverage) {
+    /// [`add_sample`](Self::add_sample).
+    pub fn add_timing(&mut self, profiles: MergedProfileTiming) {
         self.coverage.add(profiles);
     }
 
@@ -144,7 +144,7 @@ impl PprofBuilder {
     }
 
     /// Creates a builder that trims each stack for profile-guided optimisation (PGO), if `go_pgo` is set.
-    pub fn with_go_pgo(go_pgo: Option<GoPgo>) -> Self {
+    pub fn with_go_pgo(go_pgo: Option<GoPgoOptions>) -> Self {
         Self { go_pgo, ..Self::new() }
     }
 
@@ -171,7 +171,7 @@ impl PprofBuilder {
     }
 
     /// Interns a mapping.
-    pub fn mapping(&mut self, parts: MappingParts<'_>) -> MappingRef {
+    pub fn intern_mapping(&mut self, parts: MappingParts<'_>) -> MappingRef {
         let filename = self.string(parts.filename);
         let build_id = self.string(parts.build_id);
         let size = parts.memory_limit.saturating_sub(parts.memory_start);
@@ -198,7 +198,7 @@ impl PprofBuilder {
     }
 
     /// Interns a function and returns its index for [`Line::function`].
-    pub fn function(&mut self, parts: FunctionParts<'_>) -> u32 {
+    pub fn intern_function(&mut self, parts: FunctionParts<'_>) -> u32 {
         let function = Function {
             name: self.string(parts.name),
             system_name: self.string(parts.system_name),
@@ -217,20 +217,20 @@ impl PprofBuilder {
     ///
     /// # Panics
     /// If a line refers to a function that is not from this builder.
-    pub fn location(&mut self, mapping: MappingRef, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
+    pub fn intern_location(&mut self, mapping: MappingRef, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
         assert!(
             lines.iter().all(|line| (line.function as usize) < self.functions.len()),
             "functions come from this builder"
         );
         let address = if address == 0 { 0 } else { address.wrapping_add(mapping.shift) };
-        self.intern_location(mapping.index, address, is_folded, lines)
+        self.intern_numbered_location(mapping.index, address, is_folded, lines)
     }
 
     /// Interns a location that has only a function, with no address, mapping or line.
-    pub fn location_of(&mut self, function: FunctionParts<'_>) -> u32 {
-        let mapping = self.mapping(MappingParts::default());
-        let function = self.function(function);
-        self.location(mapping, 0, false, &[Line { function, line: 0 }])
+    pub fn intern_function_location(&mut self, function: FunctionParts<'_>) -> u32 {
+        let mapping = self.intern_mapping(MappingParts::default());
+        let function = self.intern_function(function);
+        self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 
     /// Interns a pseudo-location that encodes a label. Its file name is the label's name, and its system name is the label's value.
@@ -238,14 +238,19 @@ impl PprofBuilder {
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
     pub fn intern_label_marker(&mut self, name: &str, value: &str) -> u32 {
-        self.location_of(FunctionParts { name: LABEL_MARKER, system_name: value, filename: name, start_line: 0 })
+        self.intern_function_location(FunctionParts {
+            name: LABEL_MARKER_FUNCTION_NAME,
+            system_name: value,
+            filename: name,
+            start_line: 0,
+        })
     }
 
     /// Adds a value to a stack, given leaf first. A value of 0 is ignored.
     ///
     /// # Panics
     /// If a location is not from this builder.
-    pub fn sample(&mut self, stack: &[u32], value: i64) {
+    pub fn add_sample(&mut self, stack: &[u32], value: i64) {
         if value == 0 {
             return;
         }
@@ -264,9 +269,9 @@ impl PprofBuilder {
     /// # Errors
     /// If the bytes are not a pprof message.
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
-        let mut profile = RawProfile::default();
+        let mut profile = ScannedProfile::default();
         profile.scan(bytes)?;
-        self.coverage.add(Coverage::from_profile(&profile));
+        self.coverage.add(MergedProfileTiming::from_profile(&profile));
         Merge::new(&profile, bytes, self).run(self);
         Ok(())
     }
@@ -275,14 +280,15 @@ impl PprofBuilder {
     ///
     /// The address and the mapping stay unchanged, and the mapping is still marked as lacking functions. `go tool pprof` can therefore
     /// still symbolise the location.
-    pub fn name_addresses(&mut self) {
+    pub fn name_unsymbolised_locations(&mut self) {
         for at in 0..self.locations.len() {
             let Location { mapping, address, lines_start, lines_end, .. } = self.locations[at];
             if lines_start < lines_end {
                 continue;
             }
-            let name = unnamed_frame(self.strings.get(self.mappings[mapping as usize].filename), address);
-            let function = self.function(FunctionParts { name: &name, system_name: &name, ..FunctionParts::default() });
+            let name = name_unsymbolised_frame(self.strings.get(self.mappings[mapping as usize].filename), address);
+            let function =
+                self.intern_function(FunctionParts { name: &name, system_name: &name, ..FunctionParts::default() });
             let lines_start = self.lines.len() as u32;
             self.lines.push(Line { function, line: 0 });
             let location = &mut self.locations[at];
@@ -345,7 +351,7 @@ impl PprofBuilder {
         *sum = sum.wrapping_add(value);
     }
 
-    fn intern_location(&mut self, mapping: u32, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
+    fn intern_numbered_location(&mut self, mapping: u32, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
         let all = &self.locations;
         let all_lines = &self.lines;
         let state = &self.state;
@@ -379,7 +385,7 @@ impl PprofBuilder {
             line.line = 0;
             address = 0;
         }
-        let callee = self.intern_location(mapping, address, is_folded, &lines);
+        let callee = self.intern_numbered_location(mapping, address, is_folded, &lines);
         self.callees.insert(location, callee);
         callee
     }
@@ -393,13 +399,13 @@ fn stack_at<'a>(locations: &'a [u32], ends: &[u32], at: u32) -> &'a [u32] {
 
 /// The state of merging one pprof into a builder.
 struct Merge<'a> {
-    profile: &'a RawProfile,
+    profile: &'a ScannedProfile,
     /// The builder's index of each location. [`ABSENT`] if the location refers to an unknown function or mapping.
     locations: Vec<u32>,
 }
 
 impl<'a> Merge<'a> {
-    fn new(profile: &'a RawProfile, bytes: &'a [u8], into: &mut PprofBuilder) -> Self {
+    fn new(profile: &'a ScannedProfile, bytes: &'a [u8], into: &mut PprofBuilder) -> Self {
         let text = |at: i64| {
             let span = usize::try_from(at).ok().and_then(|at| profile.strings.get(at)).copied().unwrap_or_default();
             String::from_utf8_lossy(&bytes[span.start as usize..(span.start + span.len) as usize])
@@ -414,14 +420,14 @@ impl<'a> Merge<'a> {
                 let name = name.as_ref();
                 let system_name = system_name.as_ref();
                 let filename = filename.as_ref();
-                into.function(FunctionParts { name, system_name, filename, start_line: f.start_line })
+                into.intern_function(FunctionParts { name, system_name, filename, start_line: f.start_line })
             })
             .collect();
         let mappings: Vec<MappingRef> = profile
             .mappings
             .iter()
             .map(|m| {
-                into.mapping(MappingParts {
+                into.intern_mapping(MappingParts {
                     memory_start: m.memory_start,
                     memory_limit: m.memory_limit,
                     file_offset: m.file_offset,
@@ -451,11 +457,12 @@ impl<'a> Merge<'a> {
             let lines: Option<Vec<Line>> =
                 lines.map(|line| Some(Line { function: function_of(line.function_id)?, line: line.line })).collect();
             let mapping = match raw.mapping_id {
-                0 => Some(into.mapping(MappingParts::default())),
+                0 => Some(into.intern_mapping(MappingParts::default())),
                 id => mappings.get(mapping_ids.get(id) as usize).copied(),
             };
             let location = lines.zip(mapping);
-            let location = location.map(|(lines, mapping)| into.location(mapping, raw.address, raw.is_folded, &lines));
+            let location =
+                location.map(|(lines, mapping)| into.intern_location(mapping, raw.address, raw.is_folded, &lines));
             self.locations.push(location.unwrap_or(ABSENT));
         }
     }
@@ -468,7 +475,7 @@ impl<'a> Merge<'a> {
             stack.clear();
             stack.extend(locations.map(|at| self.locations.get(*at as usize).copied().unwrap_or(ABSENT)));
             if let Some(value) = self.profile.values[sample.values()].first().filter(|_| !stack.contains(&ABSENT)) {
-                into.sample(&stack, *value);
+                into.add_sample(&stack, *value);
             }
         }
     }

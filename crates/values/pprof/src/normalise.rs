@@ -8,7 +8,7 @@
 
 use crate::id_map::{ABSENT, IdMap};
 use crate::list_interner::ListInterner;
-use crate::scan::{RawLocation, RawProfile, RawSample};
+use crate::scan::{RawLocation, RawSample, ScannedProfile};
 
 /// Placeholder locations that are not in the profile's table. Their indexes follow those of the real locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub(crate) struct NormalisedSamples {
 impl NormalisedSamples {
     /// Normalises a profile, replacing the previous result. Stacks deeper than `depth_max` lose their middle; 0 = no limit. Stacks that
     /// need a [`StubLocation`] are rewritten in the profile.
-    pub(crate) fn run(&mut self, profile: &mut RawProfile, depth_max: usize) {
+    pub(crate) fn run(&mut self, profile: &mut ScannedProfile, depth_max: usize) {
         self.clear();
         self.negatives = 0;
         self.depth_max = if depth_max == 0 { usize::MAX } else { depth_max };
@@ -95,7 +95,7 @@ impl NormalisedSamples {
     }
 
     #[inline(always)]
-    fn sample(&mut self, profile: &RawProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
+    fn sample(&mut self, profile: &ScannedProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
         let (stack, is_new) = self.stack(&profile.stack_locations, sample);
         if !with_labels {
             self.add(stack, stack, 0, is_new, values);
@@ -113,7 +113,7 @@ impl NormalisedSamples {
     /// Adds a sample with its negative values replaced by 0. The difference of two heap profiles is negative wherever more was freed than
     /// allocated, but the sample's other columns are still valid.
     #[cold]
-    fn add_clamped_sample(&mut self, profile: &RawProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
+    fn add_clamped_sample(&mut self, profile: &ScannedProfile, sample: &RawSample, with_labels: bool, values: &[i64]) {
         let mut positive = std::mem::take(&mut self.positive);
         positive.clear();
         positive.extend(values.iter().map(|value| (*value).max(0)));
@@ -147,7 +147,7 @@ impl NormalisedSamples {
     }
 
     /// Resolves function and mapping ids to indexes.
-    fn resolve(&mut self, profile: &RawProfile) {
+    fn resolve(&mut self, profile: &ScannedProfile) {
         self.mapping_ids.build(profile.mappings.iter().map(|mapping| mapping.id));
         self.function_ids.build(profile.functions.iter().map(|function| function.id));
         let functions = &self.function_ids;
@@ -181,7 +181,7 @@ impl NormalisedSamples {
     }
 
     /// Interns a sample's string labels, in any order, and returns the index of the set. Numeric labels are dropped.
-    fn label_set(&mut self, profile: &RawProfile, labels: std::ops::Range<usize>) -> u32 {
+    fn label_set(&mut self, profile: &ScannedProfile, labels: std::ops::Range<usize>) -> u32 {
         let start = self.label_pairs.len();
         let texts = profile.labels[labels].iter().filter(|label| label.str > 0);
         self.label_pairs.extend(texts.map(|label| [label.key, label.str]));
@@ -217,7 +217,7 @@ impl NormalisedSamples {
 }
 
 /// Inserts placeholder locations into stacks that are empty, refer to unknown locations, or are deeper than `depth_max`.
-fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
+fn insert_stubs(profile: &mut ScannedProfile, depth_max: usize) {
     // Unlike `any`, `fold` has no early exit, so the compiler can vectorise it.
     let has_unknown = profile.stack_locations.iter().fold(false, |has, at| has | (*at == ABSENT));
     let stub = |stub: StubLocation| profile.locations.len() as u32 + stub as u32;

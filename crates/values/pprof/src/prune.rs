@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 
 use crate::demangle::demangle;
 use crate::id_map::IdMap;
-use crate::scan::RawProfile;
+use crate::scan::ScannedProfile;
 use crate::texts::StringBuffers;
 
 /// How pruning changes a location.
@@ -26,7 +26,7 @@ enum PruneAction {
 }
 
 /// Prunes the stacks of a profile that sets `drop_frames`. An invalid expression drops nothing.
-pub(crate) fn prune(profile: &mut RawProfile, texts: StringBuffers<'_>) {
+pub(crate) fn prune(profile: &mut ScannedProfile, texts: StringBuffers<'_>) {
     let regex = |at: i64| {
         let text = texts.str(*profile.strings.get(usize::try_from(at).ok()?)?);
         (!text.is_empty()).then(|| FunctionRegex::new(&text).ok())?
@@ -41,14 +41,14 @@ pub(crate) fn prune(profile: &mut RawProfile, texts: StringBuffers<'_>) {
 }
 
 fn cut_locations(
-    profile: &mut RawProfile,
+    profile: &mut ScannedProfile,
     texts: StringBuffers<'_>,
     is_dropped: impl Fn(&str) -> bool,
 ) -> Vec<PruneAction> {
     let mut functions = IdMap::default();
     functions.build(profile.functions.iter().map(|function| function.id));
     let mut known: HashMap<i64, bool, foldhash::fast::RandomState> = HashMap::default();
-    let RawProfile { functions: rows, lines, locations, strings, .. } = profile;
+    let ScannedProfile { functions: rows, lines, locations, strings, .. } = profile;
     let mut is_dropped = |function: u64| {
         let Some(row) = rows.get(functions.get(function) as usize) else { return false };
         *known.entry(row.name).or_insert_with(|| {
@@ -73,7 +73,7 @@ fn cut_locations(
     locations.iter_mut().map(&mut action).collect()
 }
 
-fn cut_samples(profile: &mut RawProfile, actions: &[PruneAction]) {
+fn cut_samples(profile: &mut ScannedProfile, actions: &[PruneAction]) {
     // Unknown locations are kept.
     let action_of = |at: u32| actions.get(at as usize).copied().unwrap_or(PruneAction::Keep);
     for sample in &mut profile.samples {

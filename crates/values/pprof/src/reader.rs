@@ -7,8 +7,8 @@
 
 use flamelake_model::varint::{VarintError, read_varint};
 
-/// The error of a [`Reader`]: a message that describes why the input is invalid.
-pub type Fault = &'static str;
+/// The error of a [`ProtobufReader`]: a message that describes why the input is invalid.
+pub type ProtobufErrorMessage = &'static str;
 
 /// The protobuf wire type of varint-encoded integers.
 pub const VARINT: u8 = 0;
@@ -28,12 +28,12 @@ const GROUPS_MAX: u32 = 100;
 
 /// A cursor over a protobuf message.
 #[derive(Clone, Copy, Debug)]
-pub struct Reader<'a> {
+pub struct ProtobufReader<'a> {
     /// The unread bytes.
     pub rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
+impl<'a> ProtobufReader<'a> {
     /// Creates a reader at the start of a message.
     pub fn new(rest: &'a [u8]) -> Self {
         Self { rest }
@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a varint.
     #[inline(always)]
-    pub fn varint(&mut self) -> Result<u64, Fault> {
+    pub fn varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         match self.rest {
             [a, rest @ ..] if *a < 0x80 => {
                 self.rest = rest;
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a varint. Faster than [`varint`](Self::varint) when it has one or two bytes in no predictable pattern, as line numbers do.
     #[inline(always)]
-    pub(crate) fn short_varint(&mut self) -> Result<u64, Fault> {
+    pub(crate) fn short_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let first = *self.rest.first().ok_or(CUT_SHORT)?;
         let is_long = first >> 7;
         match self.rest.get(usize::from(is_long)) {
@@ -104,7 +104,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a varint. Faster than [`varint`](Self::varint) when lengths vary and most exceed two bytes.
     #[inline(always)]
-    pub fn wide_varint(&mut self) -> Result<u64, Fault> {
+    pub fn wide_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let Some(word) = self.rest.first_chunk() else { return self.long_varint() };
         let word = u64::from_le_bytes(*word);
         let ends = !word & 0x8080_8080_8080_8080;
@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline(always)]
-    fn long_varint(&mut self) -> Result<u64, Fault> {
+    fn long_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let (value, rest) = any_varint(self.rest)?;
         self.rest = rest;
         Ok(value)
@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a field number and wire type.
     #[inline(always)]
-    pub fn tag(&mut self) -> Result<(u32, u8), Fault> {
+    pub fn tag(&mut self) -> Result<(u32, u8), ProtobufErrorMessage> {
         if let [tag @ 8..0x80, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(((tag >> 3).into(), tag & 7));
@@ -139,14 +139,14 @@ impl<'a> Reader<'a> {
 
     /// Reads length-prefixed bytes.
     #[inline(always)]
-    pub fn bytes(&mut self) -> Result<&'a [u8], Fault> {
+    pub fn bytes(&mut self) -> Result<&'a [u8], ProtobufErrorMessage> {
         let len = self.varint()?;
         self.take(len)
     }
 
     /// Reads the next `len` bytes.
     #[inline(always)]
-    pub fn take(&mut self, len: u64) -> Result<&'a [u8], Fault> {
+    pub fn take(&mut self, len: u64) -> Result<&'a [u8], ProtobufErrorMessage> {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
         let (bytes, rest) = self.rest.split_at_checked(len).ok_or("a length prefix exceeds the remaining bytes")?;
         self.rest = rest;
@@ -155,26 +155,26 @@ impl<'a> Reader<'a> {
 
     /// Reads the value of a varint field, and checks its wire type.
     #[inline(always)]
-    pub fn int(&mut self, wire_type: u8) -> Result<u64, Fault> {
+    pub fn varint_field(&mut self, wire_type: u8) -> Result<u64, ProtobufErrorMessage> {
         if wire_type == VARINT { self.varint() } else { Err(WRONG_TYPE) }
     }
 
     /// Reads the next field if it is a varint with this field number, which must be below 16.
     #[inline(always)]
-    pub(crate) fn optional_int(&mut self, number: u8) -> Result<Option<u64>, Fault> {
+    pub(crate) fn optional_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
         if self.take_tag(number, VARINT) { self.varint().map(Some) } else { Ok(None) }
     }
 
     /// Like [`optional_int`](Self::optional_int), with [`short_varint`](Self::short_varint).
     #[inline(always)]
-    pub(crate) fn optional_short_int(&mut self, number: u8) -> Result<Option<u64>, Fault> {
+    pub(crate) fn optional_short_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
         if self.take_tag(number, VARINT) { self.short_varint().map(Some) } else { Ok(None) }
     }
 
     /// Reads the next field if it is length-delimited and has this field number, which must be below 16.
     #[inline(always)]
-    pub(crate) fn optional_message(&mut self, number: u8) -> Result<Option<Reader<'a>>, Fault> {
-        if self.take_tag(number, BYTES) { self.message(BYTES).map(Some) } else { Ok(None) }
+    pub(crate) fn optional_message(&mut self, number: u8) -> Result<Option<ProtobufReader<'a>>, ProtobufErrorMessage> {
+        if self.take_tag(number, BYTES) { self.nested_message(BYTES).map(Some) } else { Ok(None) }
     }
 
     /// Consumes the next byte if it is the tag for `number` and `wire`. Returns whether it matched.
@@ -191,17 +191,17 @@ impl<'a> Reader<'a> {
 
     /// Returns a reader for a nested message, and checks its wire type.
     #[inline(always)]
-    pub fn message(&mut self, wire_type: u8) -> Result<Reader<'a>, Fault> {
-        if wire_type == BYTES { self.bytes().map(Reader::new) } else { Err(WRONG_TYPE) }
+    pub fn nested_message(&mut self, wire_type: u8) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
+        if wire_type == BYTES { self.bytes().map(ProtobufReader::new) } else { Err(WRONG_TYPE) }
     }
 
     /// Reads one occurrence of a repeated varint field, packed or not, and calls `each` for every value.
     #[inline(always)]
-    pub fn ints(&mut self, wire_type: u8, mut each: impl FnMut(u64)) -> Result<(), Fault> {
+    pub fn repeated_varints(&mut self, wire_type: u8, mut each: impl FnMut(u64)) -> Result<(), ProtobufErrorMessage> {
         match wire_type {
             VARINT => each(self.varint()?),
             BYTES => {
-                let mut packed = Reader::new(self.bytes()?);
+                let mut packed = ProtobufReader::new(self.bytes()?);
                 while !packed.is_empty() {
                     each(packed.varint()?);
                 }
@@ -213,14 +213,14 @@ impl<'a> Reader<'a> {
 
     /// Skips the value of an unknown field.
     #[inline(always)]
-    pub fn skip(&mut self, number: u32, wire_type: u8) -> Result<(), Fault> {
+    pub fn skip(&mut self, number: u32, wire_type: u8) -> Result<(), ProtobufErrorMessage> {
         let mut copy = *self;
         copy.skip_nested(number, wire_type, GROUPS_MAX)?;
         *self = copy;
         Ok(())
     }
 
-    fn skip_nested(&mut self, number: u32, wire: u8, depth: u32) -> Result<(), Fault> {
+    fn skip_nested(&mut self, number: u32, wire: u8, depth: u32) -> Result<(), ProtobufErrorMessage> {
         match wire {
             VARINT => self.varint().map(drop),
             FIXED64 => self.fixed(8),
@@ -239,7 +239,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn fixed(&mut self, len: usize) -> Result<(), Fault> {
+    fn fixed(&mut self, len: usize) -> Result<(), ProtobufErrorMessage> {
         self.rest = self.rest.get(len..).ok_or("a fixed-size value is cut short")?;
         Ok(())
     }
@@ -247,7 +247,7 @@ impl<'a> Reader<'a> {
 
 /// Decodes a varint of any length, and returns it with the remaining bytes.
 #[inline(never)]
-fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), Fault> {
+fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufErrorMessage> {
     read_varint(bytes).map_err(|error| match error {
         VarintError::Truncated => CUT_SHORT,
         VarintError::Overflow => "a varint overflows 64 bits",
@@ -264,8 +264,8 @@ fn join_seven_bits(bytes: u64) -> u64 {
     quads & 0x0fff_ffff | (quads & 0x0fff_ffff_0000_0000) >> 4
 }
 
-const CUT_SHORT: Fault = "a varint is cut short";
-const WRONG_TYPE: Fault = "a field has the wrong wire type";
+const CUT_SHORT: ProtobufErrorMessage = "a varint is cut short";
+const WRONG_TYPE: ProtobufErrorMessage = "a field has the wrong wire type";
 
 #[cfg(test)]
 mod tests {
@@ -279,8 +279,8 @@ mod tests {
         fn all_ways_to_read_a_varint_agree(bytes in prop::collection::vec(prop_oneof![any::<u8>(), 0x80_u8..], 0..14)) {
             for start in 0..=bytes.len() {
                 let expected = any_varint(&bytes[start..]);
-                for read in [Reader::varint, Reader::short_varint, Reader::wide_varint] {
-                    let mut reader = Reader::new(&bytes[start..]);
+                for read in [ProtobufReader::varint, ProtobufReader::short_varint, ProtobufReader::wide_varint] {
+                    let mut reader = ProtobufReader::new(&bytes[start..]);
                     prop_assert_eq!(read(&mut reader).map(|value| (value, reader.rest)), expected);
                 }
             }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use hashbrown::HashMap;
 
 use crate::error::DecodeError;
-use crate::scan::RawProfile;
+use crate::scan::ScannedProfile;
 use crate::series_labels::sanitise_type_part;
 use crate::texts::StringBuffers;
 
@@ -18,7 +18,7 @@ type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 /// # Errors
 /// If two columns have the same type and unit but different values.
 pub(crate) fn distinct_columns(
-    profile: &RawProfile,
+    profile: &ScannedProfile,
     texts: StringBuffers<'_>,
 ) -> Result<Option<Vec<bool>>, DecodeError> {
     let columns = profile.sample_types.len();

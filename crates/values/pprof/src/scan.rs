@@ -6,7 +6,7 @@
 use fearless_simd::Level;
 
 use crate::error::DecodeError;
-use crate::reader::{BYTES, Fault, Reader, VARINT};
+use crate::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
 use crate::short_varints;
 use crate::stack_ids::StackIds;
 
@@ -91,7 +91,7 @@ pub(crate) struct RawSample {
 /// A pprof message that was scanned into flat arrays but not yet validated. Only the location ids
 /// in stacks are resolved to indexes.
 #[derive(Clone, Debug, Default)]
-pub struct RawProfile {
+pub struct ScannedProfile {
     pub(crate) strings: Vec<Span>,
     pub(crate) sample_types: Vec<RawValueType>,
     pub(crate) mappings: Vec<RawMapping>,
@@ -144,7 +144,7 @@ impl RawLocation {
     }
 }
 
-impl RawProfile {
+impl ScannedProfile {
     /// Scans a message of less than 4 GiB, replacing the previous content and reusing its memory.
     ///
     /// # Errors
@@ -154,7 +154,7 @@ impl RawProfile {
             return Err(DecodeError::TooMany("bytes"));
         }
         self.clear();
-        let mut reader = Reader::new(message);
+        let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             let next_check = reader.rest.len().saturating_sub(CHECK_EVERY_BYTES);
             while reader.rest.len() > next_check {
@@ -267,45 +267,50 @@ impl RawProfile {
     }
 
     #[inline(always)]
-    fn field(&mut self, reader: &mut Reader<'_>, message: &[u8]) -> Result<(), Fault> {
+    fn field(&mut self, reader: &mut ProtobufReader<'_>, message: &[u8]) -> Result<(), ProtobufErrorMessage> {
         let (number, wire) = reader.tag()?;
         // The field numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match
         // guard makes the compiler emit a chain of comparisons, which the CPU predicts better than a jump table.
         match number {
             6 => {
-                let len = reader.message(wire)?.rest.len() as u32;
+                let len = reader.nested_message(wire)?.rest.len() as u32;
                 let start = (message.len() - reader.rest.len()) as u32 - len;
                 self.strings.push(Span { start, len });
             }
             2 => {
-                let sample = reader.message(wire)?;
+                let sample = reader.nested_message(wire)?;
                 self.sample(sample, message, message.len() - reader.rest.len())?;
             }
             _ if !matches!(number, 4 | 5) => *reader = self.rare_field(*reader, number, wire)?,
-            4 => self.location(reader.message(wire)?)?,
-            _ => self.functions.push(function(reader.message(wire)?)?),
+            4 => self.location(reader.nested_message(wire)?)?,
+            _ => self.functions.push(function(reader.nested_message(wire)?)?),
         }
         Ok(())
     }
 
     /// Reads one of the infrequent fields, and returns the reader positioned after it.
     #[inline(never)]
-    fn rare_field<'a>(&mut self, mut reader: Reader<'a>, number: u32, wire: u8) -> Result<Reader<'a>, Fault> {
+    fn rare_field<'a>(
+        &mut self,
+        mut reader: ProtobufReader<'a>,
+        number: u32,
+        wire: u8,
+    ) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
         match number {
             1 => {
                 let mut value_type = RawValueType::default();
-                value_type.merge(reader.message(wire)?)?;
+                value_type.merge(reader.nested_message(wire)?)?;
                 self.sample_types.push(value_type);
             }
-            3 => self.mappings.push(mapping(reader.message(wire)?)?),
-            7 => self.drop_frames = reader.int(wire)? as i64,
-            8 => self.keep_frames = reader.int(wire)? as i64,
-            9 => self.time_nanos = reader.int(wire)? as i64,
-            10 => self.duration_nanos = reader.int(wire)? as i64,
-            11 => self.period_type.merge(reader.message(wire)?)?,
-            12 => self.period = reader.int(wire)? as i64,
-            13 => reader.ints(wire, drop)?,
-            14 => self.default_sample_type = reader.int(wire)? as i64,
+            3 => self.mappings.push(mapping(reader.nested_message(wire)?)?),
+            7 => self.drop_frames = reader.varint_field(wire)? as i64,
+            8 => self.keep_frames = reader.varint_field(wire)? as i64,
+            9 => self.time_nanos = reader.varint_field(wire)? as i64,
+            10 => self.duration_nanos = reader.varint_field(wire)? as i64,
+            11 => self.period_type.merge(reader.nested_message(wire)?)?,
+            12 => self.period = reader.varint_field(wire)? as i64,
+            13 => reader.repeated_varints(wire, drop)?,
+            14 => self.default_sample_type = reader.varint_field(wire)? as i64,
             _ => reader.skip(number, wire)?,
         }
         Ok(reader)
@@ -313,7 +318,12 @@ impl RawProfile {
 
     /// Reads a sample that ends at offset `end` in `message`.
     #[inline(always)]
-    fn sample(&mut self, mut reader: Reader<'_>, message: &[u8], end: usize) -> Result<(), Fault> {
+    fn sample(
+        &mut self,
+        mut reader: ProtobufReader<'_>,
+        message: &[u8],
+        end: usize,
+    ) -> Result<(), ProtobufErrorMessage> {
         let mut sample = RawSample {
             locations_start: self.stack_locations.len() as u32,
             values_start: self.values.len() as u32,
@@ -329,12 +339,12 @@ impl RawProfile {
                     self.packed_ids(&message[end - reader.rest.len() - len - 1..], len)?;
                 }
                 1 => {
-                    self.stack_locations.push(self.stack_ids.placeholder(reader.int(wire)?));
+                    self.stack_locations.push(self.stack_ids.placeholder(reader.varint_field(wire)?));
                     reader.rest = short_varints::read_unpacked(reader.rest, 1, &mut self.stack_locations);
                 }
-                2 => reader.ints(wire, |value| self.values.push(value as i64))?,
+                2 => reader.repeated_varints(wire, |value| self.values.push(value as i64))?,
                 3 => {
-                    let (label, value) = label(reader.message(wire)?)?;
+                    let (label, value) = label(reader.nested_message(wire)?)?;
                     if value != 0 && label.str == 0 {
                         self.label_numbers.push((self.labels.len(), value));
                     }
@@ -353,9 +363,9 @@ impl RawProfile {
     /// Reads the packed location ids in `bytes[1..=len]`. `bytes` also includes the data before and after them, because the vectorised
     /// decoder reads beyond both ends.
     #[inline(never)]
-    fn packed_ids(&mut self, bytes: &[u8], len: usize) -> Result<(), Fault> {
+    fn packed_ids(&mut self, bytes: &[u8], len: usize) -> Result<(), ProtobufErrorMessage> {
         if !short_varints::read(Level::new(), bytes, len, &mut self.stack_locations) {
-            let mut ids = Reader::new(&bytes[1..=len]);
+            let mut ids = ProtobufReader::new(&bytes[1..=len]);
             while !ids.is_empty() {
                 self.stack_locations.push(self.stack_ids.placeholder(ids.varint()?));
             }
@@ -364,7 +374,7 @@ impl RawProfile {
     }
 
     #[inline(always)]
-    fn location(&mut self, mut reader: Reader<'_>) -> Result<(), Fault> {
+    fn location(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
         let mut location = RawLocation {
             id: reader.optional_int(1)?.unwrap_or(0),
             mapping_id: reader.optional_int(2)?.unwrap_or(0),
@@ -380,11 +390,11 @@ impl RawProfile {
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
             match number {
-                1 => location.id = reader.int(wire)?,
-                2 => location.mapping_id = reader.int(wire)?,
-                3 => location.address = reader.int(wire)?,
-                4 => self.line(reader.message(wire)?)?,
-                5 => location.is_folded = reader.int(wire)? != 0,
+                1 => location.id = reader.varint_field(wire)?,
+                2 => location.mapping_id = reader.varint_field(wire)?,
+                3 => location.address = reader.varint_field(wire)?,
+                4 => self.line(reader.nested_message(wire)?)?,
+                5 => location.is_folded = reader.varint_field(wire)? != 0,
                 _ => reader.skip(number, wire)?,
             }
         }
@@ -394,7 +404,7 @@ impl RawProfile {
     }
 
     #[inline(always)]
-    fn line(&mut self, mut reader: Reader<'_>) -> Result<(), Fault> {
+    fn line(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
         let mut line = RawLine {
             function_id: reader.optional_short_int(1)?.unwrap_or(0),
             line: reader.optional_short_int(2)?.unwrap_or(0) as i64,
@@ -402,8 +412,8 @@ impl RawProfile {
         let mut column = 0;
         while !reader.is_empty() {
             match reader.tag()? {
-                (1, wire) => line.function_id = reader.int(wire)?,
-                (2, wire) => line.line = reader.int(wire)? as i64,
+                (1, wire) => line.function_id = reader.varint_field(wire)?,
+                (2, wire) => line.line = reader.varint_field(wire)? as i64,
                 (3, VARINT) => column = u32::try_from(reader.varint()?).unwrap_or(0),
                 (number, wire) => reader.skip(number, wire)?,
             }
@@ -417,12 +427,12 @@ impl RawProfile {
 }
 
 impl RawValueType {
-    fn merge(&mut self, mut reader: Reader<'_>) -> Result<(), Fault> {
+    fn merge(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
             match number {
-                1 => self.kind = reader.int(wire)? as i64,
-                2 => self.unit = reader.int(wire)? as i64,
+                1 => self.kind = reader.varint_field(wire)? as i64,
+                2 => self.unit = reader.varint_field(wire)? as i64,
                 _ => reader.skip(number, wire)?,
             }
         }
@@ -436,7 +446,7 @@ fn text_index(at: i64) -> u32 {
 }
 
 #[inline(always)]
-fn label(mut reader: Reader<'_>) -> Result<(RawLabel, u64), Fault> {
+fn label(mut reader: ProtobufReader<'_>) -> Result<(RawLabel, u64), ProtobufErrorMessage> {
     let mut label = RawLabel {
         key: text_index(reader.optional_int(1)?.unwrap_or(0) as i64),
         str: text_index(reader.optional_int(2)?.unwrap_or(0) as i64),
@@ -445,31 +455,31 @@ fn label(mut reader: Reader<'_>) -> Result<(RawLabel, u64), Fault> {
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
-            1 => label.key = text_index(reader.int(wire)? as i64),
-            2 => label.str = text_index(reader.int(wire)? as i64),
-            3 => value = reader.int(wire)?,
-            4 => drop(reader.int(wire)?),
+            1 => label.key = text_index(reader.varint_field(wire)? as i64),
+            2 => label.str = text_index(reader.varint_field(wire)? as i64),
+            3 => value = reader.varint_field(wire)?,
+            4 => drop(reader.varint_field(wire)?),
             _ => reader.skip(number, wire)?,
         }
     }
     Ok((label, value))
 }
 
-fn mapping(mut reader: Reader<'_>) -> Result<RawMapping, Fault> {
+fn mapping(mut reader: ProtobufReader<'_>) -> Result<RawMapping, ProtobufErrorMessage> {
     let mut mapping = RawMapping::default();
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
-            1 => mapping.id = reader.int(wire)?,
-            2 => mapping.memory_start = reader.int(wire)?,
-            3 => mapping.memory_limit = reader.int(wire)?,
-            4 => mapping.file_offset = reader.int(wire)?,
-            5 => mapping.filename = reader.int(wire)? as i64,
-            6 => mapping.build_id = reader.int(wire)? as i64,
-            7 => mapping.has_functions = reader.int(wire)? != 0,
-            8 => mapping.has_filenames = reader.int(wire)? != 0,
-            9 => mapping.has_line_numbers = reader.int(wire)? != 0,
-            10 => mapping.has_inline_frames = reader.int(wire)? != 0,
+            1 => mapping.id = reader.varint_field(wire)?,
+            2 => mapping.memory_start = reader.varint_field(wire)?,
+            3 => mapping.memory_limit = reader.varint_field(wire)?,
+            4 => mapping.file_offset = reader.varint_field(wire)?,
+            5 => mapping.filename = reader.varint_field(wire)? as i64,
+            6 => mapping.build_id = reader.varint_field(wire)? as i64,
+            7 => mapping.has_functions = reader.varint_field(wire)? != 0,
+            8 => mapping.has_filenames = reader.varint_field(wire)? != 0,
+            9 => mapping.has_line_numbers = reader.varint_field(wire)? != 0,
+            10 => mapping.has_inline_frames = reader.varint_field(wire)? != 0,
             _ => reader.skip(number, wire)?,
         }
     }
@@ -477,7 +487,7 @@ fn mapping(mut reader: Reader<'_>) -> Result<RawMapping, Fault> {
 }
 
 #[inline(always)]
-fn function(mut reader: Reader<'_>) -> Result<RawFunction, Fault> {
+fn function(mut reader: ProtobufReader<'_>) -> Result<RawFunction, ProtobufErrorMessage> {
     // Fast path: encoders usually write the fields in order, so the loop below rarely runs.
     let mut function = RawFunction {
         id: reader.optional_int(1)?.unwrap_or(0),
@@ -489,11 +499,11 @@ fn function(mut reader: Reader<'_>) -> Result<RawFunction, Fault> {
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
-            1 => function.id = reader.int(wire)?,
-            2 => function.name = reader.int(wire)? as i64,
-            3 => function.system_name = reader.int(wire)? as i64,
-            4 => function.filename = reader.int(wire)? as i64,
-            5 => function.start_line = reader.int(wire)? as i64,
+            1 => function.id = reader.varint_field(wire)?,
+            2 => function.name = reader.varint_field(wire)? as i64,
+            3 => function.system_name = reader.varint_field(wire)? as i64,
+            4 => function.filename = reader.varint_field(wire)? as i64,
+            5 => function.start_line = reader.varint_field(wire)? as i64,
             _ => reader.skip(number, wire)?,
         }
     }

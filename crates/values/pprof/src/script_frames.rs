@@ -5,7 +5,7 @@ use flamelake_model::source_map::ScriptFrame;
 use hashbrown::{HashMap, HashSet};
 
 use crate::language::Language;
-use crate::scan::{RawFunction, RawProfile};
+use crate::scan::{RawFunction, ScannedProfile};
 use crate::texts::{StringBuffers, add_text};
 
 /// Frames whose name or path is longer than this many bytes are not resolved. That bounds the processing time, because a small profile can
@@ -18,7 +18,7 @@ const FRAMES_MAX: usize = 50_000;
 ///
 /// One more entry with column 0 follows for each script. These entries let the server warn the sender if a script has a source map but the
 /// profile lacks columns. The list is empty if the profile has no script that belongs to the service, as opposed to its libraries.
-pub(crate) fn list(profile: &RawProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
+pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();
     }
@@ -54,7 +54,7 @@ pub(crate) fn list(profile: &RawProfile, texts: StringBuffers<'_>, language: Lan
         .collect()
 }
 
-fn list_scripts(profile: &RawProfile, texts: StringBuffers<'_>) -> Vec<ScriptFrame> {
+fn list_scripts(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Vec<ScriptFrame> {
     let files: HashSet<i64> = profile.functions.iter().map(|function| function.filename).collect();
     let spans = files.into_iter().map(|at| profile.strings[at as usize]);
     let paths = spans.filter(|span| span.len as usize <= TEXT_BYTES_MAX).map(|span| texts.str(span));
@@ -70,7 +70,7 @@ fn is_own_script(file: &str) -> bool {
 /// Replaces JavaScript frames with their original names and positions from source maps. The originals must be in the order of [`list`].
 /// Each line gets its own function entry, because minified code has many different functions with the same name.
 pub(crate) fn replace(
-    profile: &mut RawProfile,
+    profile: &mut ScannedProfile,
     message: &[u8],
     rewritten: &mut Vec<u8>,
     originals: &[Option<ScriptFrame>],

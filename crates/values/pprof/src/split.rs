@@ -8,11 +8,11 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use flamelake_model::label_name;
-use flamelake_model::sample_ids::{Id, IdLabel};
+use flamelake_model::sample_ids::{SampleIdLabel, SampleIdValue};
 
 use crate::error::DecodeError;
 use crate::normalise::NormalisedSamples;
-use crate::scan::RawProfile;
+use crate::scan::ScannedProfile;
 use crate::texts::StringBuffers;
 
 pub(crate) mod frames;
@@ -27,16 +27,16 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 /// A profile's samples, grouped by labels. The caller may change labels and remove groups before the samples are written out for the
 /// ingesters.
 #[derive(Clone, Debug, Default)]
-pub struct Split {
+pub struct SamplesByLabels {
     /// The groups, in order of first appearance.
-    pub groups: Vec<SplitGroup>,
+    pub groups: Vec<LabelledSampleGroup>,
     /// For each distinct set of sample labels: the index of its group in `groups`, and the span id and trace id that its labels contained.
     pub(crate) sets: Vec<SetIds>,
 }
 
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SplitGroup {
+pub struct LabelledSampleGroup {
     /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
     pub labels: Vec<(String, String)>,
     pub(crate) number: u32,
@@ -54,11 +54,13 @@ pub(crate) struct SetIds {
 impl SetIds {
     /// Takes the span id or trace id from a label. Returns true if the label must be removed, and false if it remains a label of the
     /// series.
-    fn take(&mut self, label: IdLabel, value: &[u8]) -> bool {
-        let is_datadog = matches!(label, IdLabel::DatadogSpan | IdLabel::DatadogRoot);
+    fn take(&mut self, label: SampleIdLabel, value: &[u8]) -> bool {
+        let is_datadog = matches!(label, SampleIdLabel::DatadogSpan | SampleIdLabel::DatadogRoot);
         match label.parse(value) {
-            Some(Id::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
-            Some(Id::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => self.trace = trace,
+            Some(SampleIdValue::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
+            Some(SampleIdValue::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => {
+                self.trace = trace
+            }
             // A sample has room for one span id and one trace id. A further id from Datadog's tracers (dd-trace) stays a label, so that
             // selectors can still find it.
             _ => return !is_datadog,
@@ -75,12 +77,13 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);
     for (name, value) in series {
-        let Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) = IdLabel::from_name(name.as_bytes())
+        let Some(label @ (SampleIdLabel::Span | SampleIdLabel::Trace | SampleIdLabel::Profile)) =
+            SampleIdLabel::from_name(name.as_bytes())
         else {
             continue;
         };
         ids.take(label, value.as_bytes());
-        if label == IdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(Id::Span(_))) {
+        if label == SampleIdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(SampleIdValue::Span(_))) {
             labels.to_mut().retain(|(other, _)| other != name);
         }
     }
@@ -89,15 +92,15 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
 
 /// Groups the samples by their labels. Span and trace ids are ignored, so samples that differ only in them are in the same group.
 pub(crate) fn split(
-    profile: &RawProfile,
+    profile: &ScannedProfile,
     texts: StringBuffers<'_>,
     normalised: &NormalisedSamples,
     series: &[(String, String)],
-) -> Result<Split, DecodeError> {
+) -> Result<SamplesByLabels, DecodeError> {
     let text = |at: u32| texts.get(profile.strings.get(at as usize).copied().unwrap_or_default());
     let used = used_sets(normalised);
     let (of_series, series) = take_series_ids(series);
-    let mut split = Split { groups: Vec::new(), sets: vec![of_series; used.len()] };
+    let mut split = SamplesByLabels { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
     // The labels of the current label set, without span and trace ids. Label sets that agree in these labels form one group.
     let mut own = Vec::new();
@@ -107,13 +110,17 @@ pub(crate) fn split(
         own.clear();
         let ids = &mut split.sets[set];
         for [key, value] in normalised.label_set_at(set as u32) {
-            match IdLabel::from_name(text(*key)) {
-                Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) => _ = ids.take(label, text(*value)),
+            match SampleIdLabel::from_name(text(*key)) {
+                Some(label @ (SampleIdLabel::Span | SampleIdLabel::Trace | SampleIdLabel::Profile)) => {
+                    _ = ids.take(label, text(*value))
+                }
                 _ => own.push((*key, *value)),
             }
         }
         // Handle Datadog's ids after the standard ones, so that they never replace a standard id.
-        own.retain(|(key, value)| !IdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value))));
+        own.retain(|(key, value)| {
+            !SampleIdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value)))
+        });
         ids.group = match numbers.get(&own) {
             Some(number) => *number,
             None => {
@@ -124,7 +131,7 @@ pub(crate) fn split(
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });
                 }
-                split.groups.push(SplitGroup { labels: merged_labels(&series, pairs), number });
+                split.groups.push(LabelledSampleGroup { labels: merged_labels(&series, pairs), number });
                 numbers.insert(own.clone(), number);
                 number
             }
@@ -182,14 +189,14 @@ fn merged_labels<'a>(
 /// Labels that the server sets or removes. A client's values for them are not stored.
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
-    label_name::HOURLY,
+    label_name::HOURLY_SUM_WEIGHT,
     label_name::DELTA,
-    label_name::EMPTY,
-    label_name::ORDER,
+    label_name::EMPTY_PROFILE_TYPE,
+    label_name::ORDER_HINT,
     label_name::SERVICE_NAME_PRIVATE,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
-    label_name::TYPE,
-    label_name::UNIT,
+    label_name::SAMPLE_TYPE,
+    label_name::SAMPLE_UNIT,
     label_name::PROFILE_TYPE,
 ];

@@ -1,6 +1,6 @@
-//! Implements `ProfileSum` for the merge code in `model`, which cannot parse pprof itself.
+//! Implements `PprofAccumulator` for the merge code in `model`, which cannot parse pprof itself.
 
-use flamelake_model::merge::ProfileSum;
+use flamelake_model::merge::PprofAccumulator;
 
 use crate::PprofBuilder;
 
@@ -14,7 +14,7 @@ impl Default for PprofSum {
     }
 }
 
-impl ProfileSum for PprofSum {
+impl PprofAccumulator for PprofSum {
     fn add(&mut self, profile: &[u8]) -> Result<(), String> {
         self.0.merge_encoded(profile).map_err(|error| error.to_string())
     }

@@ -13,7 +13,9 @@ use hashbrown::{HashMap, HashTable};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::error::DecodeError;
-use crate::scan::{RawFunction, RawLabel, RawLine, RawLocation, RawMapping, RawProfile, RawSample, RawValueType, Span};
+use crate::scan::{
+    RawFunction, RawLabel, RawLine, RawLocation, RawMapping, RawSample, RawValueType, ScannedProfile, Span,
+};
 use crate::texts::StringBuffers;
 
 type Hash = foldhash::fast::RandomState;
@@ -42,30 +44,30 @@ pub struct ProfileHeader {
 
 /// A profile that was built in memory instead of scanned from a pprof message.
 #[derive(Clone, Debug, Default)]
-pub struct Tables {
-    pub(crate) profile: RawProfile,
+pub struct ProfileTables {
+    pub(crate) profile: ScannedProfile,
     /// The concatenated strings of the profile, which the tables refer to by offset and length.
     pub(crate) texts: Vec<u8>,
     bytes: usize,
     content_hash: u128,
 }
 
-impl Tables {
+impl ProfileTables {
     /// Creates a profile without samples.
     ///
     /// # Errors
     /// If the strings of the header exceed the size limit of a profile.
     pub fn empty(header: &ProfileHeader) -> Result<Self, DecodeError> {
-        TablesBuilder::new(u32::MAX as usize).finish(header)
+        ProfileTablesBuilder::new(u32::MAX as usize).finish(header)
     }
 
     /// Estimated size of the profile as an uncompressed pprof message.
-    pub fn bytes(&self) -> usize {
+    pub fn estimated_pprof_bytes(&self) -> usize {
         self.bytes
     }
 
     /// Number of samples.
-    pub fn samples(&self) -> usize {
+    pub fn sample_count(&self) -> usize {
         self.profile.samples.len()
     }
 
@@ -95,10 +97,19 @@ impl Tables {
     }
 
     fn hash(&self) -> u128 {
-        let RawProfile {
-            strings, mappings, functions, locations, lines, samples, stack_locations, values, labels, ..
+        let ScannedProfile {
+            strings,
+            mappings,
+            functions,
+            locations,
+            lines,
+            samples,
+            stack_locations,
+            values,
+            labels,
+            ..
         } = &self.profile;
-        let RawProfile { sample_types, period_type, period, duration_nanos, .. } = &self.profile;
+        let ScannedProfile { sample_types, period_type, period, duration_nanos, .. } = &self.profile;
         let mut hasher = TableHasher { hasher: Xxh3::new(), rows: Vec::with_capacity(stack_locations.len()) };
         hasher.table(strings, |span| [span.len]);
         hasher.table(mappings, |m| {
@@ -166,7 +177,7 @@ fn flags(mapping: &RawMapping) -> u32 {
     flags.iter().fold(0, |bits, flag| bits << 1 | u32::from(*flag))
 }
 
-/// A function. Its strings are indexes from [`TablesBuilder::text`].
+/// A function. Its strings are indexes from [`ProfileTablesBuilder::intern_string`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FunctionRow {
     /// Human-readable name.
@@ -179,7 +190,7 @@ pub struct FunctionRow {
     pub start_line: i64,
 }
 
-/// A mapped file. Its strings are indexes from [`TablesBuilder::text`].
+/// A mapped file. Its strings are indexes from [`ProfileTablesBuilder::intern_string`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRow {
     /// Start address of the mapping in the process's memory.
@@ -207,10 +218,10 @@ pub struct SymbolFlags {
     pub inline_frames: bool,
 }
 
-/// Builds [`Tables`]. Ids start at 1.
+/// Builds [`ProfileTables`]. Ids start at 1.
 #[derive(Clone, Debug)]
-pub struct TablesBuilder {
-    tables: Tables,
+pub struct ProfileTablesBuilder {
+    tables: ProfileTables,
     bytes_max: usize,
     hash: Hash,
     /// The hash and index of each interned string.
@@ -221,7 +232,7 @@ pub struct TablesBuilder {
     locations: HashMap<(u64, i64), u64, Hash>,
 }
 
-/// The ids that [`TablesBuilder::location`] created for a function name. 0 = not created yet.
+/// The ids that [`ProfileTablesBuilder::intern_location`] created for a function name. 0 = not created yet.
 #[derive(Clone, Copy, Debug, Default)]
 struct NameIds {
     function: u64,
@@ -229,11 +240,11 @@ struct NameIds {
     location: u64,
 }
 
-impl TablesBuilder {
+impl ProfileTablesBuilder {
     /// Creates empty tables for a profile of at most `bytes_max` bytes, capped at 1 GiB.
     pub fn new(bytes_max: usize) -> Self {
         let mut builder = Self {
-            tables: Tables::default(),
+            tables: ProfileTables::default(),
             bytes_max: bytes_max.min(BYTES_MAX),
             hash: Hash::default(),
             known: HashTable::new(),
@@ -269,15 +280,15 @@ impl TablesBuilder {
     }
 
     /// Number of samples added so far.
-    pub fn samples(&self) -> usize {
-        self.tables.samples()
+    pub fn sample_count(&self) -> usize {
+        self.tables.sample_count()
     }
 
     /// Interns a string and returns its index. The empty string has index 0.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn text(&mut self, text: &[u8]) -> Result<u32, DecodeError> {
+    pub fn intern_string(&mut self, text: &[u8]) -> Result<u32, DecodeError> {
         if text.is_empty() {
             return Ok(0);
         }
@@ -299,30 +310,30 @@ impl TablesBuilder {
         Ok(at)
     }
 
-    /// Interns the location of a function name and line, and returns its id for [`sample`](Self::sample).
+    /// Interns the location of a function name and line, and returns its id for [`add_sample`](Self::add_sample).
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn location(&mut self, function: &[u8], line: i64) -> Result<u64, DecodeError> {
-        let name = self.text(function)?;
-        self.location_of(name, line)
+    pub fn intern_location(&mut self, function: &[u8], line: i64) -> Result<u64, DecodeError> {
+        let name = self.intern_string(function)?;
+        self.intern_location_by_name_id(name, line)
     }
 
-    /// Like [`location`](Self::location), for a name that [`text`](Self::text) has already interned.
+    /// Like [`intern_location`](Self::intern_location), for a name that [`intern_string`](Self::intern_string) has already interned.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn location_of(&mut self, name: u32, line: i64) -> Result<u64, DecodeError> {
+    pub fn intern_location_by_name_id(&mut self, name: u32, line: i64) -> Result<u64, DecodeError> {
         let NameIds { function, location } = self.frames[name as usize];
         if line == 0 && location != 0 {
             return Ok(location);
         }
         let function = match function {
-            0 => self.function(FunctionRow { name, ..FunctionRow::default() })?,
+            0 => self.add_function(FunctionRow { name, ..FunctionRow::default() })?,
             known => known,
         };
         if line == 0 {
-            let location = self.address(0, 0, std::iter::once((function, line)))?;
+            let location = self.add_location(0, 0, std::iter::once((function, line)))?;
             self.frames[name as usize] = NameIds { function, location };
             return Ok(location);
         }
@@ -330,7 +341,7 @@ impl TablesBuilder {
         if let Some(location) = self.locations.get(&(function, line)) {
             return Ok(*location);
         }
-        let location = self.address(0, 0, std::iter::once((function, line)))?;
+        let location = self.add_location(0, 0, std::iter::once((function, line)))?;
         self.locations.insert((function, line), location);
         Ok(location)
     }
@@ -339,7 +350,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn function(&mut self, row: FunctionRow) -> Result<u64, DecodeError> {
+    pub fn add_function(&mut self, row: FunctionRow) -> Result<u64, DecodeError> {
         self.count_bytes(ROW_BYTES)?;
         let id = self.tables.profile.functions.len() as u64 + 1;
         self.tables.profile.functions.push(RawFunction {
@@ -356,7 +367,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn mapping(&mut self, row: MappingRow, symbol_flags: SymbolFlags) -> Result<u64, DecodeError> {
+    pub fn add_mapping(&mut self, row: MappingRow, symbol_flags: SymbolFlags) -> Result<u64, DecodeError> {
         self.count_bytes(4 * ROW_BYTES)?;
         let id = self.tables.profile.mappings.len() as u64 + 1;
         self.tables.profile.mappings.push(RawMapping {
@@ -390,7 +401,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn address(
+    pub fn add_location(
         &mut self,
         mapping_id: u64,
         address: u64,
@@ -407,7 +418,7 @@ impl TablesBuilder {
     }
 
     /// Sets the start column, counted from 1, of the function in the most recently added location.
-    pub fn set_column(&mut self, column: u32) {
+    pub fn set_last_location_column(&mut self, column: u32) {
         let profile = &mut self.tables.profile;
         profile.line_columns.extend(profile.lines.len().checked_sub(1).map(|line| (line as u32, column)));
     }
@@ -416,7 +427,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn sample(
+    pub fn add_sample(
         &mut self,
         locations: impl Iterator<Item = u64>,
         values: &[i64],
@@ -457,7 +468,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn finish(mut self, header: &ProfileHeader) -> Result<Tables, DecodeError> {
+    pub fn finish(mut self, header: &ProfileHeader) -> Result<ProfileTables, DecodeError> {
         for (kind, unit) in &header.sample_types {
             let value_type = self.value_type(kind, unit)?;
             self.tables.profile.sample_types.push(value_type);
@@ -465,7 +476,7 @@ impl TablesBuilder {
         self.tables.profile.period_type = self.value_type(&header.period_type.0, &header.period_type.1)?;
         if header.has_mapping {
             let known = SymbolFlags { functions: true, ..SymbolFlags::default() };
-            let mapping = self.mapping(MappingRow::default(), known)?;
+            let mapping = self.add_mapping(MappingRow::default(), known)?;
             let nowhere = self.tables.profile.locations.iter_mut().filter(|location| location.mapping_id == 0);
             nowhere.for_each(|location| location.mapping_id = mapping);
         }
@@ -478,7 +489,10 @@ impl TablesBuilder {
     }
 
     fn value_type(&mut self, kind: &str, unit: &str) -> Result<RawValueType, DecodeError> {
-        Ok(RawValueType { kind: self.text(kind.as_bytes())?.into(), unit: self.text(unit.as_bytes())?.into() })
+        Ok(RawValueType {
+            kind: self.intern_string(kind.as_bytes())?.into(),
+            unit: self.intern_string(unit.as_bytes())?.into(),
+        })
     }
 
     fn hash_of(&self, text: &[u8]) -> u64 {
@@ -495,7 +509,7 @@ impl TablesBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Decoder, ProfileLimits};
+    use crate::{ProfileDecoder, ProfileLimits};
     use flamelake_model::ProfileId;
 
     fn head() -> ProfileHeader {
@@ -503,14 +517,14 @@ mod tests {
         ProfileHeader { sample_types, time_nanos: 5, has_mapping: true, ..ProfileHeader::default() }
     }
 
-    fn tables() -> Tables {
-        let mut builder = TablesBuilder::new(1 << 20);
-        let main = builder.location(b"main", 0).unwrap();
-        let work = builder.location(b"work", 7).unwrap();
-        assert_eq!((main, work, builder.location(b"main", 0).unwrap()), (1, 2, 1));
-        let label = (builder.text(b"thread").unwrap(), builder.text(b"a").unwrap());
-        builder.sample([work, main].into_iter(), &[3], std::iter::once(label)).unwrap();
-        builder.sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
+    fn tables() -> ProfileTables {
+        let mut builder = ProfileTablesBuilder::new(1 << 20);
+        let main = builder.intern_location(b"main", 0).unwrap();
+        let work = builder.intern_location(b"work", 7).unwrap();
+        assert_eq!((main, work, builder.intern_location(b"main", 0).unwrap()), (1, 2, 1));
+        let label = (builder.intern_string(b"thread").unwrap(), builder.intern_string(b"a").unwrap());
+        builder.add_sample([work, main].into_iter(), &[3], std::iter::once(label)).unwrap();
+        builder.add_sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
         builder.finish(&head()).unwrap()
     }
 
@@ -519,38 +533,44 @@ mod tests {
         let labels = [("__name__".to_owned(), "process_cpu".to_owned()), ("service_name".to_owned(), "s".to_owned())];
         let limits = ProfileLimits { now_ns: 5, ..ProfileLimits::default() };
         let id = ProfileId([1; 16]);
-        let of_message = Decoder::new().frames(&tables().encode(), &labels, &limits, id).unwrap();
-        let mut decoder = Decoder::new();
-        let stats = decoder.take(tables(), 0).unwrap();
+        let of_message =
+            ProfileDecoder::new().decode_to_profile_frames(&tables().encode(), &labels, &limits, id).unwrap();
+        let mut decoder = ProfileDecoder::new();
+        let stats = decoder.load_tables(tables(), 0).unwrap();
         decoder.validate(&limits).unwrap();
         assert_eq!((stats.samples, decoder.normalise()), (2, 2));
-        let split = decoder.split(&labels).unwrap();
-        assert_eq!(decoder.into_frames(&split, id).unwrap(), of_message);
+        let split = decoder.group_samples_by_labels(&labels).unwrap();
+        assert_eq!(decoder.into_profile_frames(&split, id).unwrap(), of_message);
         assert_eq!(of_message.len(), 1);
     }
 
     #[test]
     fn the_size_is_about_that_of_the_message() {
         let tables = tables();
-        let mut builder = TablesBuilder::new(1 << 20);
-        assert!(tables.bytes().abs_diff(tables.encode().len()) < 60, "{} {}", tables.bytes(), tables.encode().len());
+        let mut builder = ProfileTablesBuilder::new(1 << 20);
+        assert!(
+            tables.estimated_pprof_bytes().abs_diff(tables.encode().len()) < 60,
+            "{} {}",
+            tables.estimated_pprof_bytes(),
+            tables.encode().len()
+        );
         for at in 0..1000_u64 {
             let ids: Vec<u64> = (0..20)
-                .map(|depth| builder.location(format!("function.{}", at * depth % 991).as_bytes(), 0).unwrap())
+                .map(|depth| builder.intern_location(format!("function.{}", at * depth % 991).as_bytes(), 0).unwrap())
                 .collect();
-            builder.sample(ids.into_iter(), &[10_000_000], std::iter::empty()).unwrap();
+            builder.add_sample(ids.into_iter(), &[10_000_000], std::iter::empty()).unwrap();
         }
         let tables = builder.finish(&head()).unwrap();
-        let counted = tables.bytes() as f64;
+        let counted = tables.estimated_pprof_bytes() as f64;
         let written = tables.encode().len() as f64;
         assert!((0.8..1.25).contains(&(counted / written)), "{counted} {written}");
     }
 
     #[test]
     fn contents_differ_in_their_hashes() {
-        let mut builder = TablesBuilder::new(1 << 20);
-        let main = builder.location(b"main", 0).unwrap();
-        builder.sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
+        let mut builder = ProfileTablesBuilder::new(1 << 20);
+        let main = builder.intern_location(b"main", 0).unwrap();
+        builder.add_sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
         let other = builder.finish(&head()).unwrap();
         assert_eq!(tables().content_hash(), tables().content_hash());
         assert_ne!(tables().content_hash(), other.content_hash());
@@ -560,6 +580,6 @@ mod tests {
 
     #[test]
     fn the_bound_holds() {
-        assert!(TablesBuilder::new(64).location(&[b'x'; 65], 0).is_err());
+        assert!(ProfileTablesBuilder::new(64).intern_location(&[b'x'; 65], 0).is_err());
     }
 }

@@ -124,8 +124,8 @@ impl PprofBuilder {
     /// Interns the marker location that replaces the leaf end of a stack which was truncated in a
     /// partial result.
     pub fn intern_truncation_marker(&mut self) -> u32 {
-        let mapping = self.mapping(MappingParts { filename: TRUNCATION_MARKER, ..MappingParts::default() });
-        self.location(mapping, 0, false, &[])
+        let mapping = self.intern_mapping(MappingParts { filename: TRUNCATION_MARKER, ..MappingParts::default() });
+        self.intern_location(mapping, 0, false, &[])
     }
 
     /// Whether any stack was truncated in a partial result, and so has the location from
@@ -183,11 +183,12 @@ impl PprofBuilder {
     /// Interns the location `other`, which replaces the truncated end of a stack. It is added as the last location, unless the program has
     /// a real function `other` without a file or line, which is then reused.
     fn other_location(&mut self) -> u32 {
-        let function = self.function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
+        let function =
+            self.intern_function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
         let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_truncation_marker(*mapping)) {
             Some(index) => MappingRef { index, shift: 0 },
-            None => self.mapping(MappingParts::default()),
+            None => self.intern_mapping(MappingParts::default()),
         };
-        self.location(mapping, 0, false, &[Line { function, line: 0 }])
+        self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 }

@@ -2,7 +2,7 @@
 
 /// Returns a name such as `shop!0x401136`, or `[shop]` without an address, or `[unknown]` if both are missing. `binary` is the mapping's
 /// path.
-pub fn unnamed_frame(binary: &str, address: u64) -> String {
+pub fn name_unsymbolised_frame(binary: &str, address: u64) -> String {
     let file = binary.rsplit(['/', '\\']).next().unwrap_or(binary);
     match (file, address) {
         ("", 0) => "[unknown]".to_owned(),
@@ -16,7 +16,7 @@ pub fn unnamed_frame(binary: &str, address: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::unnamed_frame;
+    use super::name_unsymbolised_frame;
 
     #[test]
     fn names() {
@@ -29,7 +29,7 @@ mod tests {
             ("", 0x10, "0x10"),
             ("", 0, "[unknown]"),
         ] {
-            assert_eq!(unnamed_frame(binary, address), name);
+            assert_eq!(name_unsymbolised_frame(binary, address), name);
         }
     }
 }

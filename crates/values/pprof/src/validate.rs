@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::error::DecodeError;
-use crate::scan::{RawProfile, Span};
+use crate::scan::{ScannedProfile, Span};
 
 /// The label that pprof puts on the samples of the baseline profile in a comparison.
 const BASE_LABEL: &[u8] = b"pprof::base";
@@ -52,7 +52,7 @@ impl Default for ProfileLimits {
 
 /// Validates a profile whose uncompressed size is `bytes`. `message` is the buffer that holds the profile's strings.
 pub(crate) fn validate(
-    profile: &mut RawProfile,
+    profile: &mut ScannedProfile,
     message: &[u8],
     bytes: usize,
     limits: &ProfileLimits,
@@ -83,7 +83,7 @@ pub(crate) fn validate(
 
 /// Refuses a comparison that was saved by `pprof -diff_base`. Such a file holds both profiles, with the values of the baseline negated.
 /// Flamelake counts negative values as 0, so the stored result would not be the difference that the user expects.
-fn check_not_compared(profile: &RawProfile, message: &[u8]) -> Result<(), DecodeError> {
+fn check_not_compared(profile: &ScannedProfile, message: &[u8]) -> Result<(), DecodeError> {
     let is_mark = |span: Span| message.get(span.start as usize..(span.start + span.len) as usize) == Some(BASE_LABEL);
     let has_base = profile.labels.iter().any(|label| is_mark(profile.strings[label.key as usize]));
     if has_base { Err(DecodeError::Comparison) } else { Ok(()) }
@@ -99,7 +99,7 @@ fn malformed<T>(what: impl Into<String>) -> Result<T, DecodeError> {
 
 /// Checks that the profile's time is neither older nor further in the future than the limits allow. A profile without a time gets the
 /// current one.
-fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
+fn check_time(profile: &mut ScannedProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     if profile.time_nanos <= 0 {
         profile.time_nanos = limits.now_ns;
         return Ok(());
@@ -122,7 +122,7 @@ fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), De
     Ok(())
 }
 
-fn check_sample_labels(profile: &RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
+fn check_sample_labels(profile: &ScannedProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     let most = profile.samples.iter().map(|sample| sample.labels().len()).max().unwrap_or(0);
     if exceeds(most, limits.max_sample_labels) {
         return Err(DecodeError::TooManySampleLabels { labels: most, limit: limits.max_sample_labels });
@@ -143,7 +143,7 @@ fn cut_texts(strings: &mut [Span], message: &[u8], max: usize) {
     }
 }
 
-fn check_ids(profile: &RawProfile) -> Result<(), DecodeError> {
+fn check_ids(profile: &ScannedProfile) -> Result<(), DecodeError> {
     if profile.locations.iter().any(|location| location.id == 0) {
         return malformed("location id is 0");
     }
@@ -153,7 +153,7 @@ fn check_ids(profile: &RawProfile) -> Result<(), DecodeError> {
     Ok(())
 }
 
-fn check_indexes(profile: &RawProfile) -> Result<(), DecodeError> {
+fn check_indexes(profile: &ScannedProfile) -> Result<(), DecodeError> {
     let count = profile.strings.len() as u64;
     // The cast turns a negative index into a huge one, so one comparison catches both.
     let is_off = |at: i64| at as u64 >= count;

@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use flamelake_model::varint::{VarintWriter, put_varint};
 
-use crate::coverage::Coverage;
+use crate::coverage::MergedProfileTiming;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
-use crate::reader::{Fault, Reader};
+use crate::reader::{ProtobufErrorMessage, ProtobufReader};
 
 impl PprofBuilder {
     /// Returns the uncompressed pprof message, which is empty if there are no samples. If `meta` is `None`, the message is a partial
@@ -26,7 +26,11 @@ impl PprofBuilder {
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
 /// - `needs_names` is set and a location has no function.
-pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnce(Coverage) -> PprofMeta) -> bool {
+pub fn append_metadata_to_encoded(
+    encoded: &mut Vec<u8>,
+    needs_names: bool,
+    meta: impl FnOnce(MergedProfileTiming) -> PprofMeta,
+) -> bool {
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return false;
     };
@@ -44,27 +48,27 @@ pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnc
     true
 }
 
-/// The top-level fields of a partial result that [`finish_encoded`] needs.
+/// The top-level fields of a partial result that [`append_metadata_to_encoded`] needs.
 #[derive(Default)]
 struct TopLevelFields {
-    coverage: Coverage,
+    coverage: MergedProfileTiming,
     /// The byte range of the time, duration and period fields in the message. They must be adjacent, because a single splice replaces them.
     coverage_bytes: Range<usize>,
     /// The length of the string table.
     strings: u64,
 }
 
-/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`finish_encoded`] cannot handle the
+/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`append_metadata_to_encoded`] cannot handle the
 /// message.
-fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, Fault> {
-    let mut reader = Reader::new(encoded);
+fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, ProtobufErrorMessage> {
+    let mut reader = ProtobufReader::new(encoded);
     let mut top_level = TopLevelFields::default();
     let mut has_samples = false;
     while !reader.is_empty() {
         let start = encoded.len() - reader.rest.len();
         match reader.tag()? {
             (2, wire) => {
-                let mut sample = reader.message(wire)?;
+                let mut sample = reader.nested_message(wire)?;
                 sample.optional_message(1)?;
                 if sample.optional_message(2)?.is_none_or(|value| value.rest == [0]) {
                     return Ok(None);
@@ -72,19 +76,19 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
                 has_samples = true;
             }
             (4, wire) if needs_names => {
-                let mut location = reader.message(wire)?;
+                let mut location = reader.nested_message(wire)?;
                 (1..=3).try_for_each(|field| location.optional_int(field).map(drop))?;
                 if location.optional_message(4)?.is_none() {
                     return Ok(None);
                 }
             }
             (number @ 3..=6, wire) => {
-                reader.message(wire)?;
+                reader.nested_message(wire)?;
                 top_level.strings += u64::from(number == 6);
             }
             (number @ (9 | 10 | 12), wire) if [0, start].contains(&top_level.coverage_bytes.end) => {
                 let TopLevelFields {
-                    coverage: Coverage { time_nanos, duration_nanos, period },
+                    coverage: MergedProfileTiming { time_nanos, duration_nanos, period },
                     coverage_bytes: bytes,
                     ..
                 } = &mut top_level;
@@ -92,7 +96,7 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
                     9 => time_nanos,
                     10 => duration_nanos,
                     _ => period,
-                } = reader.int(wire)? as i64;
+                } = reader.varint_field(wire)? as i64;
                 *bytes = if bytes.end == 0 { start } else { bytes.start }..encoded.len() - reader.rest.len();
             }
             _ => return Ok(None),
@@ -180,7 +184,7 @@ impl<'a> Writer<'a> {
             self.scratch.clear();
             self.inner.clear();
             let ids = self.builder.stack(sample).iter().map(|at| self.locations[*at as usize]);
-            VarintWriter::append(&mut self.inner, |out| ids.for_each(|id| out.put_irregular(id.into())));
+            VarintWriter::append(&mut self.inner, |out| ids.for_each(|id| out.put_branchless(id.into())));
             put_bytes(&mut self.scratch, 1, &self.inner);
             self.inner.clear();
             put_varint(&mut self.inner, *value as u64);
@@ -250,7 +254,7 @@ impl<'a> Writer<'a> {
     }
 
     fn coverage(&mut self) {
-        let Coverage { time_nanos, duration_nanos, period } = self.builder.coverage();
+        let MergedProfileTiming { time_nanos, duration_nanos, period } = self.builder.merged_timing();
         put_int(&mut self.out, 9, time_nanos as u64);
         put_int(&mut self.out, 10, duration_nanos as u64);
         put_int(&mut self.out, 12, period as u64);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// Builds parameters from name-value pairs. A string field gets the first value of its name, and a list gets all
 /// values. Unknown names are ignored.
-pub fn from_pairs<T: Default + Serialize + DeserializeOwned>(pairs: &[(String, String)]) -> T {
+pub fn parameters_from_pairs<T: Default + Serialize + DeserializeOwned>(pairs: &[(String, String)]) -> T {
     let mut fields = json!(T::default());
     for (name, field) in fields.as_object_mut().into_iter().flatten() {
         let mut given = pairs.iter().filter(|pair| pair.0 == *name).map(|pair| Value::from(&*pair.1));
@@ -18,7 +18,7 @@ pub fn from_pairs<T: Default + Serialize + DeserializeOwned>(pairs: &[(String, S
 }
 
 /// Writes a query string or a form, without the parameters that are empty.
-pub fn to_form(parameters: &impl Serialize) -> String {
+pub fn to_urlencoded_form(parameters: &impl Serialize) -> String {
     let mut form = url::form_urlencoded::Serializer::new(String::new());
     for (name, field) in json!(parameters).as_object().into_iter().flatten().filter(|(_, field)| *field != "") {
         let values = field.as_array().map_or(std::slice::from_ref(field), Vec::as_slice);
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn lists_repeat_and_other_parameters_take_their_first_value() {
         let pairs = url::form_urlencoded::parse(b"limit=3&function=a%26b&limit=4&function=&spanId=7&other=1");
-        let parameters: ReadingsParameters = from_pairs(&Vec::from_iter(pairs.into_owned()));
-        assert_eq!(to_form(&parameters), "function=a%26b&function=&limit=3&spanId=7");
+        let parameters: ReadingsParameters = parameters_from_pairs(&Vec::from_iter(pairs.into_owned()));
+        assert_eq!(to_urlencoded_form(&parameters), "function=a%26b&function=&limit=3&spanId=7");
     }
 }

@@ -245,7 +245,7 @@ async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_on
 #[tokio::test]
 async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::Result<()> {
     let who = "a_cluster_on_minio_gets_yesterdays_tenant_back";
-    let Some(minio) = Store::start(who, StoreKind::Minio) else { return Ok(()) };
+    let Some(minio) = TestObjectStore::start(who, ObjectStoreKind::Minio) else { return Ok(()) };
     let quick = [
         "ingester.flush-interval=2s",
         "compactor.blocks-per-merge-max=2",
@@ -254,7 +254,7 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
     ];
     let Some(mut cluster) = Cluster::prepare(who, options().flags(quick))? else { return Ok(()) };
     for name in ["a", "b"] {
-        cluster.add_with_flags(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
+        cluster.add_with_flags(name, "all", &minio.server_flags().collect::<Vec<_>>()).await?;
     }
     let clients = |tenant: &str| ["a", "b"].map(|name| cluster.client(name).with_tenant(tenant));
     let to = tempfile::tempdir()?;

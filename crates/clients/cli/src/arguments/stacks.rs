@@ -1,9 +1,9 @@
 //! The flags that filter stacks. Each flag becomes one term of the stack filter that is sent to the server.
 
 use clap::Args;
-use flamelake_model::stack_filter::{StackFilter, write_term};
+use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 
-use crate::exit::Exit;
+use crate::exit::ExitError;
 
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Filter of stacks")]
@@ -50,7 +50,8 @@ impl StackArgs {
         ];
         let mut terms = self.stacks.clone();
         terms.extend(self.own.then(|| "own".to_owned()));
-        terms.extend(flags.iter().flat_map(|(word, values)| values.iter().map(|value| write_term(word, value))));
-        StackFilter::parse(&terms.join(" ")).map_err(|error| Exit::usage(error.message))
+        terms
+            .extend(flags.iter().flat_map(|(word, values)| values.iter().map(|value| format_filter_term(word, value))));
+        StackFilter::parse(&terms.join(" ")).map_err(|error| ExitError::usage_error(error.message))
     }
 }

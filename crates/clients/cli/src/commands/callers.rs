@@ -32,7 +32,7 @@ impl Callers {
             include: vec![Part::Callers],
             functions: vec![function.clone()],
             depth: Some(self.depth),
-            ..queries.request()
+            ..queries.base_readings_request()
         };
         let report = view.fetch_report(queries, &request).await?;
         let table = || {

@@ -26,7 +26,7 @@ use prometheus::Registry;
 use prost::Message as _;
 use tokio::net::TcpListener;
 
-use crate::output::terminal::{print, say_error};
+use crate::output::terminal::{print, print_error};
 use crate::target::Target;
 
 const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
@@ -97,7 +97,7 @@ impl Canary {
         if let Some(url) = &self.then_post {
             // If the `--then-post` request fails, only print the error. The exit code must show whether the test profile was read back.
             if let Err(error) = post(url).await {
-                say_error(&error.context(format!("--then-post {url}")));
+                print_error(&error.context(format!("--then-post {url}")));
             }
         }
         outcome
@@ -138,7 +138,7 @@ impl Canary {
 /// Prints a failure, which has already been counted. The canary continues with the next round.
 fn report_failure(outcome: Result<(), Fault>) {
     if let Err(fault) = outcome {
-        say_error(&fault.into());
+        print_error(&fault.into());
     }
 }
 
@@ -172,9 +172,9 @@ enum Fault {
     Push(#[source] CallError),
     #[error("the canary's query for its test profile failed")]
     Query(#[source] CallError),
-    #[error("the server acknowledged the {} profile of {}, but a query does not find it", .age.word(), crate::time::show(*.at_ms))]
+    #[error("the server acknowledged the {} profile of {}, but a query does not find it", .age.word(), crate::time::format_utc(*.at_ms))]
     Missing { age: Age, at_ms: i64 },
-    #[error("the {} profile of {} has the value {found}, not {value}", .age.word(), crate::time::show(*.at_ms))]
+    #[error("the {} profile of {} has the value {found}, not {value}", .age.word(), crate::time::format_utc(*.at_ms))]
     Wrong { age: Age, at_ms: i64, value: i64, found: i64 },
 }
 
@@ -207,7 +207,8 @@ impl Prober {
         let pushed = PushedProfile { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
         let labels = [("__name__", "process_cpu"), ("service_name", self.service.as_str())];
         let id = uuid::Uuid::from_u128(self.clock.random());
-        let request = PushRequest { series: vec![push::series(labels, profile(pushed).encode_to_vec(), id)] };
+        let request =
+            PushRequest { series: vec![push::build_push_series(labels, profile(pushed).encode_to_vec(), id)] };
         loop {
             let error = match self.pushes.push(&request).await {
                 Ok(()) => break,

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory as _};
-use flamelake_analysis::type_name::short_name;
+use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_model::DAY_MS;
 use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_runtime::clock::SystemClock;
 
-use super::Commands;
+use super::CliCommand;
 use crate::hints::open_queries;
 use crate::output::terminal::print;
 use crate::target::ServerFlags;
@@ -74,7 +74,7 @@ async fn fetch_candidates(wanted: &WordKind, current: &str, flags: Vec<String>) 
     // A service whose name starts with a dash would be parsed as a flag.
     let no_flag = |names: Vec<String>| names.into_iter().filter(|name| !name.starts_with('-'));
     Ok(match wanted {
-        WordKind::Type => queries.all_profile_types().await?.iter().map(|one| short_name(one)).collect(),
+        WordKind::Type => queries.all_profile_types().await?.iter().map(|one| short_profile_type_name(one)).collect(),
         WordKind::Service => no_flag(queries.label_values(SERVICE_NAME).await?).collect(),
         WordKind::Label => queries.label_names().await?,
         _ => match current.split_once('=') {
@@ -92,7 +92,7 @@ async fn fetch_candidates(wanted: &WordKind, current: &str, flags: Vec<String>) 
 
 /// Determines what can follow the words in `before`, and collects the flags among them that select the server.
 fn expected_at(before: &[String], current: &str) -> (WordKind, Vec<String>) {
-    let mut root = Commands::command();
+    let mut root = CliCommand::command();
     root.build();
     let server: Vec<String> = ServerFlags::command().get_arguments().map(|arg| arg.get_id().to_string()).collect();
     let mut command = &root;

@@ -4,7 +4,7 @@
 use clap::CommandFactory as _;
 use clap_complete::Shell;
 
-use super::Commands;
+use super::CliCommand;
 
 const BASH: &str = r#"# Completes flamelake in bash. `flamelake flamegraph <Tab>` offers the services of the server.
 _flamelake() {
@@ -66,7 +66,7 @@ pub(crate) fn script(shell: Shell) -> String {
         Shell::Fish => FISH.to_owned(),
         other => {
             let mut script = Vec::new();
-            clap_complete::generate(other, &mut Commands::command(), "flamelake", &mut script);
+            clap_complete::generate(other, &mut CliCommand::command(), "flamelake", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         }
     }

@@ -11,16 +11,16 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_client::{CallError, Client};
-use flamelake_model::source_map::{content_id, source_map_id};
+use flamelake_model::source_map::{source_map_content_hash, source_map_id};
 use indicatif::{ProgressBar, ProgressStyle};
 use object::Object as _;
 use serde_json::json;
 
 use super::push::list_files;
 use crate::output::rows::{Format, Rows};
-use crate::output::terminal::{escape_line_breaks, print, remark};
+use crate::output::terminal::{escape_line_breaks, print, print_to_stderr};
 use crate::target::Target;
-use crate::time::show as show_time;
+use crate::time::format_utc as show_time;
 
 /// Size of one upload request. With `--resume`, an interrupted upload continues after the bytes that the server has.
 const PART_BYTES: usize = 8 << 20;
@@ -146,7 +146,7 @@ impl Upload {
                 }
                 Err(error) => {
                     refused += 1;
-                    remark(&format!("{name}: refused: {error:#}"));
+                    print_to_stderr(&format!("{name}: refused: {error:#}"));
                 }
             }
         }
@@ -228,7 +228,7 @@ impl Upload {
         bytes: Bytes,
         of_map: Option<v1::FileMetadata>,
     ) -> anyhow::Result<Outcome> {
-        let of_map = of_map.map(|map| v1::FileMetadata { otel_file_id: content_id(&bytes), ..map });
+        let of_map = of_map.map(|map| v1::FileMetadata { otel_file_id: source_map_content_hash(&bytes), ..map });
         let metadata = of_map.map_or_else(|| describe_binary(file, &bytes), Ok)?;
         let id = metadata.gnu_build_id.clone();
         let request = v1::ShouldInitiateUploadRequest { file: Some(metadata) };
@@ -246,7 +246,7 @@ impl Upload {
             bar.set_position(offset as u64);
             let part = bytes.slice(offset..bytes.len().min(offset + PART_BYTES));
             let next = offset + part.len();
-            client.post_at(&path, offset as u64, part).await?;
+            client.post_upload_part(&path, offset as u64, part).await?;
             offset = next;
         }
         bar.finish_and_clear();

@@ -17,7 +17,7 @@ use serde_json::json;
 
 use self::fleet::SLOW_TRACE;
 use self::profiles::Generator;
-use super::ui::{FileServer, ServerCommand};
+use super::ui::{FileServer, ServerCommandBuilder};
 use crate::desktop::{open_browser, wait_for_stop_signal};
 use crate::output::terminal::print;
 
@@ -38,7 +38,7 @@ pub(crate) struct Demo {
 }
 
 impl Demo {
-    pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+    pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         tokio::select! {
             biased;
             () = wait_for_stop_signal() => Ok(()),
@@ -46,7 +46,7 @@ impl Demo {
         }
     }
 
-    async fn serve(self, server: ServerCommand) -> anyhow::Result<()> {
+    async fn serve(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         print(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
         let mut server = FileServer::start(server, self.port).await?;
         let clock = SystemClock::shared();

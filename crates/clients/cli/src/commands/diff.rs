@@ -12,11 +12,11 @@ use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{explain_empty, open_baseline, open_queries, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, rows, show_notes, summary, table};
 use crate::output::rows::Format;
-use crate::output::terminal::{Screen, print, print_drawn, remark};
+use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
 use crate::target::Target;
 use crate::time::range;
 
@@ -108,8 +108,9 @@ impl Diff {
         let query = self.which.selector(&self.query)?;
         let (base_query, base_times) = self.against.resolve(&query, times)?;
         let client = self.target.client()?;
-        let queries =
-            open_queries(client, query, self.profile_type.clone(), times).await.with_stacks(self.stacks.filter()?);
+        let queries = open_queries(client, query, self.profile_type.clone(), times)
+            .await
+            .with_stack_filter(self.stacks.filter()?);
         let base = open_baseline(&queries, base_query, base_times).await;
         let options = CompareOptions {
             by: if self.by == By::Own { FunctionValue::Own } else { FunctionValue::Total },
@@ -124,7 +125,7 @@ impl Diff {
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
             ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
-            bail!(Exit::Empty(nothing));
+            bail!(ExitError::Empty(nothing));
         };
         let screen = Screen::for_stdout();
         let text = self.text(found.clone(), &screen)?;
@@ -138,7 +139,7 @@ impl Diff {
         // Print the summary to standard error, so that it appears in a CI log even if the output is redirected to a
         // file.
         if !matches!(self.output, DiffFormat::Table | DiffFormat::Markdown) {
-            remark(summary(&found, &screen).trim_end());
+            print_to_stderr(summary(&found, &screen).trim_end());
         }
         show_notes(&found, &screen);
         show_last_runs(&found, &base, &queries).await;
@@ -155,7 +156,7 @@ impl Diff {
             DiffFormat::Markdown | DiffFormat::Svg => {
                 found.changed.truncate(rows_max);
                 found.unjudged.truncate(UNJUDGED);
-                if self.output == DiffFormat::Svg { found.svg() } else { found.markdown() }
+                if self.output == DiffFormat::Svg { found.to_svg_chart() } else { found.to_markdown() }
             }
         })
     }
@@ -164,7 +165,7 @@ impl Diff {
     /// pass without data.
     fn check_tested(&self, found: &Comparison) -> anyhow::Result<()> {
         if found.tested == 0 && self.fail_if_empty {
-            bail!(Exit::Empty(
+            bail!(ExitError::Empty(
                 "there are too few profiles to test any function, and --fail-if-empty is set".to_owned()
             ));
         }

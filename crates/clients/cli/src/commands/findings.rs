@@ -6,11 +6,11 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use flamelake_analysis::finding::{FindingKind, FindingList};
 use flamelake_client::Client;
-use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, evidence_parameters};
+use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, evidence_link_parameters};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::rows;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::findings::{finding, finding_rows};
 use crate::output::rows::Format;
 use crate::output::terminal::{Screen, print, print_drawn};
@@ -74,7 +74,7 @@ impl Findings {
             Format::Csv => print(&finding_rows(&list.findings).text(Format::Csv).unwrap_or_default())?,
         }
         if self.fail_if_empty && list.findings.is_empty() {
-            bail!(Exit::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
+            bail!(ExitError::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
         }
         Ok(())
     }
@@ -83,7 +83,8 @@ impl Findings {
         let service = self.service.clone().unwrap_or_default();
         if let Some(from) = &self.refresh {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-            let from_ms = time::parse(from, now_ms).map_err(|error| Exit::usage(format!("--refresh: {error}")))?;
+            let from_ms = time::parse_time_ms(from, now_ms)
+                .map_err(|error| ExitError::usage_error(format!("--refresh: {error}")))?;
             client.refresh_findings(&service, from_ms).await?;
         }
         let limit = self.rows.unwrap_or(if self.output == Format::Table { ROWS } else { FINDINGS_MAX });
@@ -94,7 +95,7 @@ impl Findings {
     fn draw(&self, list: &FindingList, client: &Client) -> String {
         let screen = Screen::for_stdout();
         let zone = Zone::local();
-        let draw = |one| finding(one, &self.target.link(client, &evidence_parameters(one)), zone, &screen);
+        let draw = |one| finding(one, &self.target.link(client, &evidence_link_parameters(one)), zone, &screen);
         let mut parts: Vec<String> = list.findings.iter().map(draw).collect();
         if list.total > list.findings.len() {
             parts.push(screen.more_rows(list.total - list.findings.len()));

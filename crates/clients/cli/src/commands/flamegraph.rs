@@ -35,7 +35,11 @@ pub(crate) struct Flamegraph {
 impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let request = ReadingsRequest { include: vec![Part::Callees], depth: Some(self.depth), ..queries.request() };
+        let request = ReadingsRequest {
+            include: vec![Part::Callees],
+            depth: Some(self.depth),
+            ..queries.base_readings_request()
+        };
         let report = view.fetch_report(queries, &request).await?;
         if let Some(file) = &self.html {
             if report.total.profiles == 0 {

@@ -7,19 +7,19 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::gate::GateReport;
+use flamelake_analysis::gate::BenchmarkCheckReport;
 use serde::Serialize;
 
 use self::stored_runs::{Builds, StoredRuns};
-use super::ui::{FileServer, ServerCommand};
+use super::ui::{FileServer, ServerCommandBuilder};
 use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
 use crate::desktop::wait_for_stop_signal;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::comparison::{draw_gate, show_notes};
 use crate::output::html::HtmlPage;
-use crate::output::terminal::{Screen, escape_line_breaks, print, print_drawn, remark};
+use crate::output::terminal::{Screen, escape_line_breaks, print, print_drawn, print_to_stderr};
 use crate::target::Target;
 
 /// Maximum number of functions in a table.
@@ -82,21 +82,21 @@ struct GateDocument<'a> {
     #[serde(flatten)]
     deciding: &'a Comparison,
     #[serde(flatten)]
-    report: &'a GateReport,
+    report: &'a BenchmarkCheckReport,
 }
 
 impl Gate {
-    pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+    pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         // An interrupted job must leave neither a server nor a folder behind, and must not pass.
         let report = tokio::select! {
             () = wait_for_stop_signal() => anyhow::bail!("ended by a signal before the builds were compared"),
             report = Box::pin(self.judge(server)) => report?,
         };
         self.print(report.clone())?;
-        let Some(deciding) = report.find_deciding() else {
-            let outcome = report.state_outcome(str::to_owned);
-            ensure!(!self.fail_undecided, Exit::Empty(outcome));
-            remark(&outcome);
+        let Some(deciding) = report.find_worst_comparison() else {
+            let outcome = report.describe_overall_outcome(str::to_owned);
+            ensure!(!self.fail_undecided, ExitError::Empty(outcome));
+            print_to_stderr(&outcome);
             return Ok(());
         };
         show_notes(deciding, &Screen::for_stdout());
@@ -106,16 +106,20 @@ impl Gate {
         }
         // Print the outcome to standard error, so that the CI log names the benchmark even if the output is redirected
         // to a file.
-        remark(&escape_line_breaks(&report.state_outcome(str::to_owned)));
+        print_to_stderr(&escape_line_breaks(&report.describe_overall_outcome(str::to_owned)));
         gate.decide(deciding).map(drop)
     }
 
-    fn print(&self, mut report: GateReport) -> anyhow::Result<()> {
+    fn print(&self, mut report: BenchmarkCheckReport) -> anyhow::Result<()> {
         match self.output {
             GateFormat::Json => {
-                report.list_facts(str::to_owned).iter().for_each(|fact| remark(&escape_line_breaks(fact)));
+                report
+                    .describe_inputs(str::to_owned)
+                    .iter()
+                    .for_each(|fact| print_to_stderr(&escape_line_breaks(fact)));
                 let nothing = Comparison::default();
-                let document = GateDocument { deciding: report.find_deciding().unwrap_or(&nothing), report: &report };
+                let document =
+                    GateDocument { deciding: report.find_worst_comparison().unwrap_or(&nothing), report: &report };
                 print(&(serde_json::to_string_pretty(&document)? + "\n"))
             }
             GateFormat::Table => print_drawn(&draw_gate(&report, ROWS, &Screen::for_stdout())),
@@ -124,12 +128,12 @@ impl Gate {
                     benchmark.comparison.changed.truncate(ROWS);
                     benchmark.comparison.unjudged.truncate(ROWS);
                 }
-                print(&report.markdown())
+                print(&report.to_markdown())
             }
         }
     }
 
-    async fn judge(&self, server: ServerCommand) -> anyhow::Result<GateReport> {
+    async fn judge(&self, server: ServerCommandBuilder) -> anyhow::Result<BenchmarkCheckReport> {
         let filter = self.stacks.filter()?;
         let bound = self.fail_over / 100.0;
         let server = FileServer::start(server, 0).await?;
@@ -143,22 +147,22 @@ impl Gate {
         if let Some((file, mut page)) = html {
             page.title =
                 format!("{profile_type} per run: {} against {}", self.candidate.display(), self.baseline.display());
-            page.notes = vec![report.state_outcome(str::to_owned)];
+            page.notes = vec![report.describe_overall_outcome(str::to_owned)];
             std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()))?;
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
-        if let Some((function, explanation)) = worst.comparison.find_lead_mut() {
+        if let Some((function, explanation)) = worst.comparison.find_blamed_function_mut() {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }
         // If garbage collection grew, try to explain it with allocation profiles. Errors are ignored, because most
         // files have no allocation data.
-        if worst.comparison.blames_collector()
+        if worst.comparison.blames_garbage_collection()
             && let Ok(allocations) = runs.read("alloc", &filter, bound).await.map(Builds::judge)
             && let Some(same) = allocations.benchmarks.iter().find(|benchmark| benchmark.name == worst.name)
         {
-            worst.comparison.explain_collector(&same.comparison);
+            worst.comparison.add_garbage_collection_note(&same.comparison);
         }
         Ok(report)
     }

@@ -27,7 +27,7 @@ use self::job::Job;
 use self::plan::units;
 use self::progress_file::ProgressFile;
 use self::source::Source;
-use crate::output::terminal::{print, remark};
+use crate::output::terminal::{print, print_to_stderr};
 use crate::state_folder::user_state_folder;
 use crate::target::Target;
 use crate::target::secret;
@@ -117,7 +117,7 @@ impl Import {
         };
         let has_readings = source.has_readings(first, end).await;
         if !has_readings {
-            remark(
+            print_to_stderr(
                 "The source server does not report durations. Rates assume that each profile lasted until the next one of its process.",
             );
         }

@@ -4,11 +4,11 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{Part, ReadingsRequest};
-use flamelake_model::stack_filter::Granularity;
+use flamelake_model::stack_filter::FrameGranularity;
 
 use crate::arguments::against::BaselineArgs;
 use crate::checkout::read_source;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::function_choice::FunctionArgs;
 use crate::hints::open_baseline;
 use crate::output::lines::Listing;
@@ -29,13 +29,16 @@ pub(crate) struct List {
 
 impl List {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
-        let of_functions = queries.stacks.granularity == Granularity::Function;
-        ensure!(of_functions, Exit::Usage("list shows the lines of a function: leave out --granularity".to_owned()));
+        let of_functions = queries.stacks.granularity == FrameGranularity::Function;
+        ensure!(
+            of_functions,
+            ExitError::Usage("list shows the lines of a function: leave out --granularity".to_owned())
+        );
         let (function, others) = &self.function.find(view, queries).await?;
         let request = |of: &QueryClient| ReadingsRequest {
             include: vec![Part::Functions, Part::Lines],
             functions: vec![function.clone()],
-            ..of.request()
+            ..of.base_readings_request()
         };
         let report = view.fetch_report(queries, &request(queries)).await?;
         let mut before = None;

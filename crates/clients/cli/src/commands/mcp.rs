@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use flamelake_mcp::{Site, serve_stdio};
+use flamelake_mcp::{DataSourceInfo, serve_stdio};
 use flamelake_runtime::clock::SystemClock;
 
-use super::ui::{FileServer, ServerCommand};
+use super::ui::{FileServer, ServerCommandBuilder};
 use crate::desktop::wait_for_stop_signal;
 use crate::target::{Target, page};
 
@@ -29,9 +29,9 @@ pub(crate) struct Mcp {
 }
 
 impl Mcp {
-    pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+    pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         if self.files.is_empty() {
-            return serve(&self.target, Site::default()).await;
+            return serve(&self.target, DataSourceInfo::default()).await;
         }
         let ended = tokio::select! {
             () = wait_for_stop_signal() => None,
@@ -46,18 +46,18 @@ impl Mcp {
     }
 }
 
-async fn serve_files(server: ServerCommand, files: &[PathBuf]) -> anyhow::Result<()> {
+async fn serve_files(server: ServerCommandBuilder, files: &[PathBuf]) -> anyhow::Result<()> {
     let server = FileServer::start(server, 0).await?;
     for push in server.pushes(files).0 {
         // Use `send`, which prints nothing, because standard output carries the protocol.
         push.send().await?;
     }
     let target = Target { url: server.url.clone(), ..Target::default() };
-    serve(&target, Site { from: FROM_OF_FILES, is_continuous: false, ..Site::default() }).await
+    serve(&target, DataSourceInfo { from: FROM_OF_FILES, is_continuous: false, ..DataSourceInfo::default() }).await
 }
 
-async fn serve(target: &Target, site: Site) -> anyhow::Result<()> {
+async fn serve(target: &Target, site: DataSourceInfo) -> anyhow::Result<()> {
     let client = target.client()?;
-    let site = Site { page: page(client.base()), tenant: target.tenant.clone(), ..site };
+    let site = DataSourceInfo { page: page(client.base_url()), tenant: target.tenant.clone(), ..site };
     Ok(serve_stdio(client, site, SystemClock::shared()).await?)
 }

@@ -3,12 +3,12 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_client::findings::evidence_parameters;
-use flamelake_client::selector::services;
+use flamelake_client::findings::evidence_link_parameters;
+use flamelake_client::selector::selected_service_names;
 use serde::Serialize;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{explain_empty, open_queries};
 use crate::output::overview::{draw_overview, draw_trace};
 use crate::output::terminal::{Screen, print, print_drawn};
@@ -74,14 +74,18 @@ impl Overview {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let CommonArgs { which, from, until, target, .. } = &self.common;
         let selector = which.selector("{}")?;
-        ensure!(services(&selector).len() == 1, Exit::Usage("name one service: flamelake overview shop".to_owned()));
+        ensure!(
+            selected_service_names(&selector).len() == 1,
+            ExitError::Usage("name one service: flamelake overview shop".to_owned())
+        );
         let range = time::range("", from, until)?;
         let client = target.client()?;
         let overview = client.overview(&selector, range).await?;
         if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
-            bail!(Exit::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
+            bail!(ExitError::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
-        let links = Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_parameters(it))));
+        let links =
+            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_link_parameters(it))));
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }
@@ -90,9 +94,9 @@ impl Trace {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let CommonArgs { which, from, until, target, .. } = &self.common;
         let range = time::range("", from, until)?;
-        let report = target.client()?.trace(&self.id, &which.selector("{}")?, range).await?;
+        let report = target.client()?.find_trace(&self.id, &which.selector("{}")?, range).await?;
         self.common.print(&report, |screen| draw_trace(&report, screen))?;
-        ensure!(!report.parts.is_empty(), Exit::Empty(format!("no samples from {}", time::show_range(range))));
+        ensure!(!report.parts.is_empty(), ExitError::Empty(format!("no samples from {}", time::show_range(range))));
         Ok(())
     }
 }

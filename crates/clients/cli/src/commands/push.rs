@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 use self::cumulative::{SeriesKey, Treatment};
 pub(super) use self::folder::list_files;
-use crate::output::terminal::{escape_controls, print, remark};
+use crate::output::terminal::{escape_controls, print, print_to_stderr};
 use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
@@ -177,14 +177,14 @@ impl PushInput {
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
                 if let Some(warning) = warn_of_negatives(&decode(&plain)?) {
-                    remark(&format!("warning: {}: {warning}", name(&self.path)));
+                    print_to_stderr(&format!("warning: {}: {warning}", name(&self.path)));
                 }
                 (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
             }
             format => (Request::Post(wire::post(&self.push, format, &bytes, plain)?), None),
         };
         if self.push.label(label_name::SERVICE_NAME).is_none() && !matches!(format, Format::Otlp | Format::OtlpJson) {
-            remark(&format!(
+            print_to_stderr(&format!(
                 "note: {} is stored as unknown_service: name it with --label service_name=NAME",
                 name(&self.path)
             ));
@@ -194,7 +194,10 @@ impl PushInput {
             && format != Format::Pprof
             && wire::kind(&self.push, format)?.is_none()
         {
-            remark(&format!("note: --kind is not used, because a {} file says what it measures", format.name()));
+            print_to_stderr(&format!(
+                "note: --kind is not used, because a {} file says what it measures",
+                format.name()
+            ));
         }
         match retry_transient(async || request.send(client).await).await {
             Ok(skipped) => Ok((format, note.into_iter().chain(skipped).collect())),
@@ -286,7 +289,7 @@ fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
                     print(&format!("  {note}\n"))?;
                 }
             }
-            None => remark(&format!("would skip {path}: not a profile in a known format")),
+            None => print_to_stderr(&format!("would skip {path}: not a profile in a known format")),
         }
     }
     if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
@@ -303,7 +306,7 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
                 print(&format!("pushed {path} ({}){}\n", format.name(), source.labels()))?;
                 skipped.iter().try_for_each(|sentence| print(&format!("  {sentence}\n")))?;
             }
-            Ok(None) => remark(&format!("skipped {path}: not a profile in a known format")),
+            Ok(None) => print_to_stderr(&format!("skipped {path}: not a profile in a known format")),
             Err(error) if sources.len() == 1 => return Err(error),
             Err(error) => {
                 all += 1;
@@ -478,7 +481,7 @@ impl Push {
             None => vec![plain.clone()],
         };
         let labels = || labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let series = profiles.into_iter().map(|profile| push::series(labels(), profile, Uuid::new_v4()));
+        let series = profiles.into_iter().map(|profile| push::build_push_series(labels(), profile, Uuid::new_v4()));
         Ok(PushRequest { series: series.collect() })
     }
 }
@@ -647,7 +650,7 @@ mod tests {
         let sent = |now| push(now).request(Path::new("x"), &file, &file, None).unwrap().series.remove(0);
         assert_eq!(sent(false).samples[0].raw_profile, file);
         let labels = [("service_name", "a"), ("__name__", "process_cpu")];
-        assert_eq!(sent(false).labels, push::series(labels, Vec::new(), Uuid::nil()).labels);
+        assert_eq!(sent(false).labels, push::build_push_series(labels, Vec::new(), Uuid::nil()).labels);
         let moved = Profile::decode(sent(true).samples[0].raw_profile.clone()).unwrap();
         assert!(moved.time_nanos > 1_700_000_000_000_000_000);
         assert_eq!(

@@ -20,7 +20,7 @@ use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
 use crate::arguments::stacks::StackArgs;
 use crate::arguments::{SeriesArgs, rows};
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{open_baseline, open_queries};
 use crate::output::functions;
 use crate::output::rows::Format;
@@ -217,18 +217,20 @@ async fn execute(
     );
     ensure!(
         stacks.is_empty() || !has_no_filter,
-        Exit::Usage(format!("this command cannot filter stacks: leave out {stacks}"))
+        ExitError::Usage(format!("this command cannot filter stacks: leave out {stacks}"))
     );
     let view = View { screen, format, fail_if_empty, has_heading: has_heading || screen.is_terminal };
     let times = time::range("", &from, &until)?;
     let ask = async |which: &SeriesArgs| {
         let query = which.selector(&query)?;
-        anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await.with_stacks(stacks.clone()))
+        anyhow::Ok(
+            open_queries(target.client()?, query, profile_type.clone(), times).await.with_stack_filter(stacks.clone()),
+        )
     };
     match command {
         QueryCommand::Types { which } => {
             let queries = ask(&which).await?;
-            names::list(&view, &queries, "profile_type", queries.profile_types().await?).await
+            names::list(&view, &queries, "profile_type", queries.matching_profile_types().await?).await
         }
         QueryCommand::Labels { name: None, which } => {
             let queries = ask(&which).await?;

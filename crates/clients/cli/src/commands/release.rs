@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::finding::{self, Verdict};
-use flamelake_client::findings::{FindingsRequest, evidence_parameters};
+use flamelake_client::findings::{FindingsRequest, evidence_link_parameters};
 use flamelake_client::{CallError, Client};
 use flamelake_config::format_duration;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::findings::release;
-use crate::output::terminal::{Screen, print, print_drawn, remark};
+use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
 use crate::target::Target;
 use crate::time::{Zone, duration};
 
@@ -68,13 +68,13 @@ impl Release {
         // Reject empty arguments. They usually come from an unset CI variable, and would make the command list releases
         // and always succeed.
         if self.service.trim().is_empty() || self.version.as_ref().is_some_and(|version| version.trim().is_empty()) {
-            bail!(Exit::Usage("the service and version arguments must not be empty".to_owned()));
+            bail!(ExitError::Usage("the service and version arguments must not be empty".to_owned()));
         }
         let Some(version) = &self.version else { return self.list(&client, &screen).await };
         let found = self.await_verdict(&client, version).await?;
         match self.output {
             ReleaseFormat::Table => {
-                let link = |one| format!("  {}\n", self.target.link(&client, &evidence_parameters(one)));
+                let link = |one| format!("  {}\n", self.target.link(&client, &evidence_link_parameters(one)));
                 let link = found.finding.as_ref().map(link).unwrap_or_default();
                 let prices = self.price_note(&client, std::slice::from_ref(&found), &screen).await?;
                 print_drawn(&(release(&found, Zone::local(), &screen) + &link + &prices))?;
@@ -85,12 +85,17 @@ impl Release {
         let name = format!("{} {version}", self.service);
         match found.verdict {
             Verdict::Pass => Ok(()),
-            Verdict::Fail => bail!(Exit::Check(format!("{name} has a regression"))),
-            Verdict::NotJudged => bail!(Exit::Empty(format!("{name} was not judged"))),
+            Verdict::Fail => bail!(ExitError::Check(format!("{name} has a regression"))),
+            Verdict::NotJudged => bail!(ExitError::Empty(format!("{name} was not judged"))),
             Verdict::Pending if self.wait => {
-                bail!(Exit::Empty(format!("{name} was not judged within --timeout {}", format_duration(self.timeout))))
+                bail!(ExitError::Empty(format!(
+                    "{name} was not judged within --timeout {}",
+                    format_duration(self.timeout)
+                )))
             }
-            Verdict::Pending => bail!(Exit::Empty(format!("{name} has no verdict yet: add --wait to wait for it"))),
+            Verdict::Pending => {
+                bail!(ExitError::Empty(format!("{name} has no verdict yet: add --wait to wait for it")))
+            }
         }
     }
 
@@ -100,7 +105,7 @@ impl Release {
             return print(&(serde_json::to_string_pretty(&list)? + "\n"));
         }
         if list.releases.is_empty() {
-            remark(&format!(
+            print_to_stderr(&format!(
                 "flamelake: the server has seen no release of {}: check its name and its version label",
                 self.service
             ));
@@ -151,7 +156,7 @@ impl Release {
                 _ => return Ok(latest?),
             };
             if state != told {
-                remark(&format!("waiting: {state}"));
+                print_to_stderr(&format!("waiting: {state}"));
                 told = state;
             }
             clock.sleep(self.interval.min(left)).await;

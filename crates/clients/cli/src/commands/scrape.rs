@@ -23,8 +23,8 @@ use self::outbox::Outbox;
 use self::program::{Program, Schedule};
 use super::push::label;
 use crate::desktop::{open_browser, wait_for_stop_signal};
-use crate::exit::Exit;
-use crate::output::terminal::{print, remark};
+use crate::exit::ExitError;
+use crate::output::terminal::{print, print_to_stderr};
 use crate::pprof_endpoint::Credentials;
 use crate::target::Target;
 use crate::time::duration;
@@ -89,9 +89,9 @@ impl Scrape {
     /// graph in a browser.
     pub(crate) async fn run_until(self, stop: impl Future<Output = ()>, opens_browser: bool) -> anyhow::Result<()> {
         let is_usual = (Duration::from_secs(1)..=Duration::from_secs(600)).contains(&self.interval);
-        ensure!(is_usual, Exit::Usage("--interval must be from 1s to 10m".to_owned()));
+        ensure!(is_usual, ExitError::Usage("--interval must be from 1s to 10m".to_owned()));
         let targets = targets::list(&self.addresses, self.targets.as_deref(), &self.labels, &self.credentials)
-            .map_err(|error| Exit::usage(format!("{error:#}")))?;
+            .map_err(|error| ExitError::usage_error(format!("{error:#}")))?;
         let client = self.target.client()?;
         let kinds = Kind::ALL.into_iter().filter(|kind| self.profiles.is_empty() || self.profiles.contains(kind));
         let clock = SystemClock::shared();
@@ -121,7 +121,7 @@ impl Scrape {
             error = &mut sending => return Err(error),
         }
         let (stored, lost) = outbox.counts();
-        remark(&format!("profiles stored: {stored}, not stored: {lost}"));
+        print_to_stderr(&format!("profiles stored: {stored}, not stored: {lost}"));
         ensure!(
             lost == 0 || is_stopped,
             "some profiles were not stored: the server rejected them or could not be reached"

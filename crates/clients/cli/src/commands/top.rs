@@ -4,13 +4,13 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_analysis::report::Report;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
+use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
 use flamelake_model::function_series::FunctionValue;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
 use crate::hints::{explain_empty, explain_missing_label, note_lines};
 use crate::output::rows::Format;
-use crate::output::terminal::{Screen, remark};
+use crate::output::terminal::{Screen, print_to_stderr};
 use crate::output::top;
 use crate::view::View;
 
@@ -49,7 +49,11 @@ impl Top {
 /// Returns how many rows to request from the server. This is `rows` if the user gave it. Otherwise it is what fits on the screen for a
 /// table, and all rows for JSON and CSV.
 fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> {
-    Some(if view.format == Format::Table { view.rows(rows, other_lines).max(1) } else { rows.unwrap_or(ROWS_MAX) })
+    Some(if view.format == Format::Table {
+        view.rows(rows, other_lines).max(1)
+    } else {
+        rows.unwrap_or(TABLE_ROWS_MAX)
+    })
 }
 
 /// Counts the terminal lines that the report's notes and its price line take up.
@@ -68,7 +72,7 @@ fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cu
         include: vec![Part::Functions],
         by: if cumulative { FunctionValue::Total } else { FunctionValue::Own },
         limit: limit(view, rows, FUNCTION_LINES),
-        ..queries.request()
+        ..queries.base_readings_request()
     }
 }
 
@@ -97,8 +101,11 @@ async fn show_functions(
 
 async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
     let label = &canonical_label(label);
-    let request =
-        ReadingsRequest { group_by: vec![label.clone()], limit: limit(view, rows, GROUP_LINES), ..queries.request() };
+    let request = ReadingsRequest {
+        group_by: vec![label.clone()],
+        limit: limit(view, rows, GROUP_LINES),
+        ..queries.base_readings_request()
+    };
     let report = view.fetch_report(queries, &request).await?;
     let table = || {
         let rows = view.rows(rows, GROUP_LINES + count_further_lines(view, &report));
@@ -106,7 +113,7 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
     };
     view.show_report(queries, &request, &report, &top::group_rows(&report), table).await?;
     if report.groups_found == 1 && report.groups.iter().all(|group| group.labels.is_empty()) {
-        remark(&format!("flamelake: {}", explain_missing_label(queries, label).await));
+        print_to_stderr(&format!("flamelake: {}", explain_missing_label(queries, label).await));
     }
     Ok(())
 }
@@ -114,7 +121,7 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
 /// Returns the table of `flamelake top` as text, for `flamelake watch`. The notes are part of it, because the screen is cleared each time.
 pub(crate) async fn draw_top(queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
     let view = View { screen: Screen::for_stdout(), format: Format::Table, fail_if_empty: false, has_heading: true };
-    let report = queries.report(&functions_request(&view, queries, rows, cumulative)).await?;
+    let report = queries.fetch_report(&functions_request(&view, queries, rows, cumulative)).await?;
     ensure!(report.total.profiles > 0, explain_empty(queries).await);
     let notes = note_lines(&report, false).into_iter().map(|line| format!("{}\n", view.screen.escape_name(&line)));
     Ok(draw_functions(&view, queries, &report, rows, cumulative) + &notes.collect::<String>())

@@ -23,7 +23,7 @@ const START_WITHIN: Duration = Duration::from_secs(60);
 
 /// Builds the command that starts a temporary server with its data in the given folder, on the given local port. Port 0 selects a free
 /// port. When the server is ready, it prints its address on the first line of standard output.
-pub type ServerCommand = fn(&Path, u16) -> anyhow::Result<std::process::Command>;
+pub type ServerCommandBuilder = fn(&Path, u16) -> anyhow::Result<std::process::Command>;
 
 #[derive(Debug, Args)]
 pub(crate) struct Ui {
@@ -42,7 +42,7 @@ pub(crate) struct Ui {
 }
 
 impl Ui {
-    pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+    pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         // Handle signals from the start, so that interrupting the pushes leaves neither a server nor a folder behind.
         tokio::select! {
             () = wait_for_stop_signal() => Ok(()),
@@ -50,7 +50,7 @@ impl Ui {
         }
     }
 
-    async fn serve(self, server: ServerCommand) -> anyhow::Result<()> {
+    async fn serve(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         let mut server = FileServer::start(server, self.port).await?;
         let (addresses, files): (Vec<_>, Vec<_>) = self.files.into_iter().partition(|file| is_address(file));
         let (pushes, services) = server.pushes(&files);
@@ -91,7 +91,7 @@ pub(crate) struct FileServer {
 
 impl FileServer {
     /// Starts the server and waits until it is ready. Port 0 selects a free port.
-    pub(crate) async fn start(server: ServerCommand, port: u16) -> anyhow::Result<Self> {
+    pub(crate) async fn start(server: ServerCommandBuilder, port: u16) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("flamelake-ui-")
             .tempdir()

@@ -62,7 +62,7 @@ impl Watch {
             let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
             let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now])
                 .await
-                .with_stacks(self.stacks.filter()?);
+                .with_stack_filter(self.stacks.filter()?);
             // Only usage errors end the command. Other errors are shown, because the server may be unavailable only
             // briefly.
             let text = draw_top(&queries, self.rows, self.cumulative).await;

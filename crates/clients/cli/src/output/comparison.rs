@@ -2,14 +2,14 @@
 //! notes.
 
 use flamelake_analysis::compare::{Change, Comparison, format_change};
-use flamelake_analysis::gate::GateReport;
-use flamelake_analysis::type_name::short_name;
+use flamelake_analysis::gate::BenchmarkCheckReport;
+use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::query::QueryClient;
 use serde_json::json;
 
 use super::rows::Rows;
 use super::share_changes::colour;
-use super::terminal::{Screen, remark};
+use super::terminal::{Screen, print_to_stderr};
 use crate::time::show_range;
 
 /// Width of the columns before the function name, in a table without confidence intervals.
@@ -20,7 +20,7 @@ const INTERVAL_COLUMNS_MIN: usize = 100;
 
 /// Returns a two-line heading that names the candidate and the baseline.
 pub(crate) fn heading(types: &[String], base: &QueryClient, queries: &QueryClient, screen: &Screen) -> String {
-    let mut names: Vec<String> = types.iter().map(|id| short_name(id)).collect();
+    let mut names: Vec<String> = types.iter().map(|id| short_profile_type_name(id)).collect();
     names.dedup();
     let first = format!("{} of {}, {}", names.join(" + "), queries.selector, show_range(queries.range));
     let second = format!("against {}, {}", base.selector, show_range(base.range));
@@ -34,7 +34,7 @@ pub(crate) fn summary(found: &Comparison, screen: &Screen) -> String {
 
 /// Writes the server's notes to standard error.
 pub(crate) fn show_notes(found: &Comparison, screen: &Screen) {
-    found.notes.iter().for_each(|note| remark(&format!("note: {}", screen.escape_sentence(&note.text))));
+    found.notes.iter().for_each(|note| print_to_stderr(&format!("note: {}", screen.escape_sentence(&note.text))));
 }
 
 /// Returns the changed functions as rows for CSV.
@@ -71,7 +71,7 @@ pub(crate) fn rows(changed: &[Change]) -> Rows {
 /// Draws the result as a table for the terminal, with at most `rows` changed functions.
 pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
     let changed = &found.changed[..found.changed.len().min(rows)];
-    let mut out = format!("{}\n{}\n{}", summary(found, screen), found.headline(), draw_changes(changed, screen));
+    let mut out = format!("{}\n{}\n{}", summary(found, screen), found.format_headline(), draw_changes(changed, screen));
     if found.changed_count > changed.len() {
         out += &screen.more_rows(found.changed_count - changed.len());
     }
@@ -79,12 +79,12 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
         out += "\nThese differ too, but may be chance, because they vary as much between pods or over time\n";
         out += &draw_changes(&found.uncertain, screen);
     }
-    format!("{out}\n{}\n", screen.escape_sentence(found.footer().trim_end()))
+    format!("{out}\n{}\n", screen.escape_sentence(found.format_totals_footer().trim_end()))
 }
 
 /// Draws the result of `flamelake gate`: one line per benchmark, the function table of the worst benchmark, and notes
 /// about the input files.
-pub(crate) fn draw_gate(report: &GateReport, rows: usize, screen: &Screen) -> String {
+pub(crate) fn draw_gate(report: &BenchmarkCheckReport, rows: usize, screen: &Screen) -> String {
     let quote = |name: &str| screen.fit_name(name, 0).into_owned();
     let mut out = String::new();
     if report.has_several_benchmarks() {
@@ -94,10 +94,10 @@ pub(crate) fn draw_gate(report: &GateReport, rows: usize, screen: &Screen) -> St
             let outcome = screen.escape_sentence(&benchmark.describe_outcome(report.bound));
             out += &format!("{change:>8}  {outcome:<26}  {}\n", screen.escape_name(&benchmark.name));
         }
-        out += &format!("\n{}", screen.paragraph(&report.state_outcome(quote), 0));
+        out += &format!("\n{}", screen.paragraph(&report.describe_overall_outcome(quote), 0));
     }
-    out.extend(report.find_deciding().map(|deciding| table(deciding, rows, screen)));
-    out + &screen.paragraph(&report.list_facts(quote).join(" "), 0)
+    out.extend(report.find_worst_comparison().map(|deciding| table(deciding, rows, screen)));
+    out + &screen.paragraph(&report.describe_inputs(quote).join(" "), 0)
 }
 
 fn draw_changes(changes: &[Change], screen: &Screen) -> String {

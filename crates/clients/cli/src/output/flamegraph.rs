@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use flamelake_analysis::reading::Reading;
-use flamelake_analysis::reading_text::to_stored_unit;
+use flamelake_analysis::reading_text::value_in_profile_unit;
 use flamelake_analysis::report::CallRow;
-use flamelake_client::readings::{frames_within, share_of_root};
+use flamelake_client::readings::{prune_call_tree, share_of_root};
 use serde_json::json;
 
 use super::canvas::{colour, value_text};
@@ -82,7 +82,7 @@ fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
 
 /// Lists the frames that are drawn: those within the maximum depth and above the minimum percentage of `cut`.
 fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
-    frames_within(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
+    prune_call_tree(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
 /// Returns the frames as rows for JSON and CSV. `whole` is the total cost of all selected profiles, and provides the unit of the values.
@@ -102,8 +102,8 @@ pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Readin
         rows.push(vec![
             json!(depth),
             json!(function),
-            json!(to_stored_unit(whole.measure, own.sum, own.value)),
-            json!(to_stored_unit(whole.measure, total.sum, total.value)),
+            json!(value_in_profile_unit(whole.measure, own.sum, own.value)),
+            json!(value_in_profile_unit(whole.measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(whole.value_unit),

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_analysis::gate::Run;
+use flamelake_analysis::gate::BenchmarkRun;
 use flamelake_analysis::report::CallRow;
 use serde::Serialize;
 
@@ -43,7 +43,7 @@ impl HtmlPage {
     }
 
     /// Builds a page that compares an old build with a new build. The costs of each build are averaged over its benchmark runs.
-    pub(crate) fn from_builds(builds: &[Vec<Run>; 2], unit: &str) -> Self {
+    pub(crate) fn from_builds(builds: &[Vec<BenchmarkRun>; 2], unit: &str) -> Self {
         let mut page = Self { unit: unit.to_owned(), compares: true, ..Self::default() };
         for (side, runs) in builds.iter().enumerate() {
             for run in runs {
@@ -91,7 +91,7 @@ mod tests {
         let run = |value| {
             let mut tree = Tree::new();
             tree.add(["main", "</script><!--"], value);
-            Run { path: String::new(), whole: Tree::new(), filtered: tree }
+            BenchmarkRun { path: String::new(), whole: Tree::new(), filtered: tree }
         };
         let page = HtmlPage::from_builds(&[vec![run(2), run(4)], vec![run(5)]], "count");
         assert_eq!(page.nodes, [(0, 0, 0.0, 0.0), (1, 1, 5.0, 3.0)]);

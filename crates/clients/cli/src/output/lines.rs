@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading_text::to_stored_unit;
+use flamelake_analysis::reading_text::value_in_profile_unit;
 use flamelake_analysis::report::{Amount, LineRow, Report};
 use serde_json::json;
 
@@ -47,7 +47,8 @@ impl Listing<'_> {
             for LineRow { place, own, total, .. } in &report.lines {
                 let mut row = vec![json!(side), json!(self.function), json!(place.file), json!(place.line)];
                 row.extend(
-                    [own, total].map(|amount| json!(to_stored_unit(report.total.measure, amount.sum, amount.value))),
+                    [own, total]
+                        .map(|amount| json!(value_in_profile_unit(report.total.measure, amount.sum, amount.value))),
                 );
                 row.extend([json!(own.value), json!(total.value), json!(report.total.value_unit)]);
                 rows.push(row);

@@ -1,12 +1,12 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
-use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::overview::topic::title_of;
+use flamelake_analysis::amount::format_rate_or_amount;
+use flamelake_analysis::overview::topic::measurement_display_name;
 use flamelake_analysis::overview::{
     KindOverview, LabelCosts, Lead, MissingKind, Overview, PlacedFunction, TraceReport,
 };
 use flamelake_analysis::reading::Note;
-use flamelake_client::overview::write_command;
+use flamelake_client::overview::format_command_line;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;
@@ -37,7 +37,7 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts.push(title + &draw_functions(&part.functions, screen) + &line(&write_command(&part.to), screen));
+        parts.push(title + &draw_functions(&part.functions, screen) + &line(&format_command_line(&part.to), screen));
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -61,11 +61,11 @@ fn line(text: &str, screen: &Screen) -> String {
 fn draw_lead(lead: &Lead, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
-    title + &screen.paragraph(&lead.text, 2) + &place + &line(&write_command(&lead.to), screen)
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_command_line(&lead.to), screen)
 }
 
 fn draw_kind(kind: &KindOverview, zone: Zone, screen: &Screen) -> String {
-    let format = |value| format_reading(value, &kind.total.value_unit);
+    let format = |value| format_rate_or_amount(value, &kind.total.value_unit);
     let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
     out += &format!("  {}\n", draw_chart(&kind.series, screen));
     if let Some((usual, deviation)) = kind.usual.zip(kind.deviations.first()) {
@@ -95,7 +95,9 @@ fn draw_functions(functions: &[PlacedFunction], screen: &Screen) -> String {
 
 fn draw_costs(title: &str, rows: &[LabelCosts], screen: &Screen) -> String {
     let draw = |row: &LabelCosts| {
-        let costs = Vec::from_iter(row.costs.iter().map(|cost| format!("{} {}", title_of(&cost.to.kind), cost.text)));
+        let costs = Vec::from_iter(
+            row.costs.iter().map(|cost| format!("{} {}", measurement_display_name(&cost.to.kind), cost.text)),
+        );
         screen.paragraph(&format!("{}: {}", row.value, costs.join(", ")), 2)
     };
     if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }

@@ -52,7 +52,7 @@ impl Rows {
     /// Draws a plain table. Times and sizes are recognised by the names of their columns.
     pub(crate) fn draw(&self) -> String {
         let show = |(name, value): (&&str, &Value)| match (value, value.as_i64()) {
-            (_, Some(ms)) if name.ends_with("at_ms") => crate::time::show(ms),
+            (_, Some(ms)) if name.ends_with("at_ms") => crate::time::format_utc(ms),
             (_, Some(0)) if name.starts_with("max_") => "none".to_owned(),
             (_, Some(bytes)) if name.contains("byte") => format_value(bytes as f64, "bytes"),
             (Value::String(text), _) => escape_controls(&escape_line_breaks(text)).into_owned(),

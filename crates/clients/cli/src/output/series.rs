@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::amount::format_rate_or_amount;
 use flamelake_analysis::reading::Reading;
-use flamelake_analysis::reading_text::to_stored_unit;
+use flamelake_analysis::reading_text::value_in_profile_unit;
 use flamelake_analysis::report::Report;
 use serde_json::json;
 
@@ -42,7 +42,8 @@ pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Scree
         return "no samples\n".to_owned();
     }
     let peak = lines.iter().flat_map(|line| line.values).flatten().copied().fold(0.0, f64::max);
-    let mut out = format!("{head}, peak {}\n", value_text(&format_reading(peak, &report.total.value_unit), screen));
+    let mut out =
+        format!("{head}, peak {}\n", value_text(&format_rate_or_amount(peak, &report.total.value_unit), screen));
     let width = value_columns(lines.iter().map(|line| &line.reading.text));
     for line in &lines {
         let spark = spark(line.values, columns, peak, screen);
@@ -69,7 +70,7 @@ pub(crate) fn series_rows(report: &Report) -> Rows {
             }
             rows.push(vec![
                 json!(start.saturating_add(report.step_ms).min(report.until_ms)),
-                json!(to_stored_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
+                json!(value_in_profile_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
                 json!(labels),
                 json!(report.from_ms.max(*start)),
                 json!(value),

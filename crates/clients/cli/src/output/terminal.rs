@@ -171,15 +171,15 @@ pub(crate) fn print_bytes(bytes: &[u8]) -> anyhow::Result<()> {
 }
 
 /// Writes a line to standard error, where it does not mix with the result.
-pub fn remark(text: &str) {
+pub fn print_to_stderr(text: &str) {
     let mut out = std::io::stderr();
     let text = if out.is_terminal() { escape_controls(text) } else { Cow::Borrowed(text) };
     let _ = writeln!(out, "{text}");
 }
 
 /// Writes an error and its causes to standard error.
-pub fn say_error(error: &anyhow::Error) {
-    remark(&format!("flamelake: {error:#}"));
+pub fn print_error(error: &anyhow::Error) {
+    print_to_stderr(&format!("flamelake: {error:#}"));
 }
 
 fn escape_for_terminal(text: &str, has_unicode: bool) -> Cow<'_, str> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::amount::format_rate_or_amount;
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use super::terminal::Screen;
 use super::top::{group_rows, groups, top, top_rows};
 
 fn reading(measure: Measure, sum: i64, value: f64, value_unit: &str) -> Reading {
-    let text = format_reading(value, value_unit);
+    let text = format_rate_or_amount(value, value_unit);
     let value_unit = value_unit.to_owned();
     Reading { measure, sum, value, text, value_unit, profiles: 2, processes: 1.0, ..Reading::default() }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::Measure;
-use flamelake_analysis::reading_text::{explain_value, to_stored_unit};
+use flamelake_analysis::reading_text::{format_explanation_suffix, value_in_profile_unit};
 use flamelake_analysis::report::{FunctionRow, GroupRow, Report};
 use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
@@ -43,7 +43,11 @@ impl<'a> CostColumn<'a> {
         let (Some(prices), Some(total)) = (&report.prices, &report.total.cost) else { return String::new() };
         format!(
             "{}\n",
-            self.screen.escape_name(&format!("About {} a year in all. {}", total.text, prices.assumption()))
+            self.screen.escape_name(&format!(
+                "About {} a year in all. {}",
+                total.text,
+                prices.describe_assumed_prices()
+            ))
         )
     }
 }
@@ -76,8 +80,8 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
     for FunctionRow { function, own, total, .. } in &report.functions {
         rows.push(vec![
             json!(function),
-            json!(to_stored_unit(measure, own.sum, own.value)),
-            json!(to_stored_unit(measure, total.sum, total.value)),
+            json!(value_in_profile_unit(measure, own.sum, own.value)),
+            json!(value_in_profile_unit(measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(report.total.value_unit),
@@ -96,14 +100,14 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
 pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Screen) -> String {
     let shown = &report.functions[..rows.min(report.functions.len())];
     let width = value_columns(shown.iter().flat_map(|row| [&row.own.text, &row.total.text]));
-    let whole = format!("{}{}", report.total.text, explain_value(&report.total, &report.unit));
+    let whole = format!("{}{}", report.total.text, format_explanation_suffix(&report.total, &report.unit));
     let mut out = format!("total {}\n", value_text(&whole, screen));
     let costs = CostColumn::new(
         report,
         shown.iter().map(|row| if cumulative { &row.total.cost } else { &row.own.cost }),
         screen,
     );
-    let unit = StackFilter::parse(&report.stacks).unwrap_or_default().granularity.word().to_uppercase();
+    let unit = StackFilter::parse(&report.stacks).unwrap_or_default().granularity.keyword().to_uppercase();
     let _ = writeln!(out, "{:>width$} {:>6} {:>width$} {:>6}{}  {unit}", "SELF", "", "TOTAL", "", costs.cell(YEAR));
     for FunctionRow { function, own, total, .. } in shown {
         let [own_text, total_text] = [own, total].map(|amount| value_text(&amount.text, screen));
@@ -137,7 +141,9 @@ pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen)
     for group in shown {
         // Show a percentage only for rates and sums. Averages, such as memory in use per process, do not add up to the total.
         let detail = match group.reading.measure {
-            Measure::Average => value_text(explain_value(&group.reading, &report.unit).trim_start(), screen),
+            Measure::Average => {
+                value_text(format_explanation_suffix(&group.reading, &report.unit).trim_start(), screen)
+            }
             Measure::Rate | Measure::Sum => format!("({:.1}%)", group.share * 100.0),
         };
         let name = Some(group_name(group)).filter(|name| !name.is_empty()).unwrap_or("-");
@@ -173,7 +179,7 @@ pub(crate) fn group_rows(report: &Report) -> Rows {
         let reading = &group.reading;
         rows.push(vec![
             json!(group_name(group)),
-            json!(to_stored_unit(reading.measure, reading.sum, reading.value) as f64),
+            json!(value_in_profile_unit(reading.measure, reading.sum, reading.value) as f64),
             json!(reading.profiles),
             json!(reading.value),
             json!(reading.value_unit),

@@ -13,7 +13,7 @@ const SKEW_MS: i64 = 60_000;
 /// The limits that a server reports at `/api/v1/tenant_limits`. Missing values mean no limit.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct Limits {
+pub struct TimeRangeLimits {
     max_query_length: String,
     max_query_lookback: String,
     retention_period: String,
@@ -24,10 +24,10 @@ fn ms(text: &str) -> Option<i64> {
     i64::try_from(parse_duration(text)?.as_millis()).ok().filter(|ms| *ms > 0)
 }
 
-impl Limits {
+impl TimeRangeLimits {
     /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as
     /// the server formats it.
-    pub fn lookback(&self) -> Option<&str> {
+    pub fn max_lookback_text(&self) -> Option<&str> {
         let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
         let texts: [&str; 2] =
             [&self.max_query_lookback, if has_sums { &self.hourly_retention_period } else { &self.retention_period }];
@@ -35,21 +35,22 @@ impl Limits {
     }
 
     /// Maximum length of a query's range, in milliseconds.
-    pub fn length_ms(&self) -> i64 {
+    pub fn max_query_length_ms(&self) -> i64 {
         ms(&self.max_query_length).unwrap_or(i64::MAX)
     }
 
     /// Removes the part of a time range that is older than the server allows for queries. This is done only if the range needs several
     /// requests. For a single request, the server shortens the range itself.
     pub(super) fn within_lookback(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
-        let oldest = self.lookback().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
-        let needs_pieces = end.saturating_sub(start) > self.length_ms();
+        let oldest =
+            self.max_lookback_text().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
+        let needs_pieces = end.saturating_sub(start) > self.max_query_length_ms();
         [if needs_pieces { start.max(oldest).min(end) } else { start }, end]
     }
 
     /// Splits a range into pieces that cover each millisecond exactly once. Where possible, they start at multiples of `step_ms`.
     pub(super) fn pieces(&self, [start, end]: [i64; 2], step_ms: i64) -> Result<Vec<[i64; 2]>, String> {
-        let length = self.length_ms();
+        let length = self.max_query_length_ms();
         if end.saturating_sub(start) <= length {
             return Ok(vec![[start, end]]);
         }
@@ -70,7 +71,7 @@ impl Limits {
     }
 
     fn check(&self, range_ms: i64) -> Result<(), String> {
-        if range_ms / self.length_ms() < PIECES_MAX {
+        if range_ms / self.max_query_length_ms() < PIECES_MAX {
             return Ok(());
         }
         Err(format!(
@@ -86,10 +87,15 @@ mod tests {
 
     const HOUR: i64 = 3_600_000;
 
-    fn limits(length: &str, lookback: &str) -> Limits {
+    fn limits(length: &str, lookback: &str) -> TimeRangeLimits {
         let max_query_length = length.to_owned();
         let max_query_lookback = lookback.to_owned();
-        Limits { max_query_length, max_query_lookback, retention_period: "0".to_owned(), ..Limits::default() }
+        TimeRangeLimits {
+            max_query_length,
+            max_query_lookback,
+            retention_period: "0".to_owned(),
+            ..TimeRangeLimits::default()
+        }
     }
 
     #[test]
@@ -99,7 +105,7 @@ mod tests {
         assert_eq!(of("0"), [[0, 5 * HOUR]]);
         assert_eq!(of("2h"), [[0, 2 * HOUR - 1], [2 * HOUR, 4 * HOUR - 1], [4 * HOUR, 5 * HOUR]]);
         assert!(limits("1h", "0").pieces([0, 401 * HOUR], 1).unwrap_err().contains("(1h)"));
-        assert_eq!(Limits::default().pieces([0, i64::MAX], 1).unwrap().len(), 1);
+        assert_eq!(TimeRangeLimits::default().pieces([0, i64::MAX], 1).unwrap().len(), 1);
     }
 
     #[test]
@@ -120,7 +126,7 @@ mod tests {
         for (length, step, requests) in
             [(0, 1, 1), (0, 30, 1), (0, 200, 1), (20, 7, 8), (20, 10, 6), (20, 20, 6), (30, 7, 4), (30, 40, 5)]
         {
-            let limits = Limits { max_query_length: format!("{length}ms"), ..Limits::default() };
+            let limits = TimeRangeLimits { max_query_length: format!("{length}ms"), ..TimeRangeLimits::default() };
             let found = limits.pieces([0, 100], step).unwrap();
             let all: Vec<i64> = found.iter().flat_map(|[start, end]| *start..=*end).collect();
             assert_eq!(all, (0..=100).collect::<Vec<_>>(), "{length} {step} {found:?}");
@@ -134,8 +140,8 @@ mod tests {
     #[test]
     fn the_shorter_of_look_back_and_retention_holds() {
         let of = |lookback, retention: &str| {
-            let limits = Limits { retention_period: retention.to_owned(), ..limits("1d", lookback) };
-            limits.lookback().map(str::to_owned)
+            let limits = TimeRangeLimits { retention_period: retention.to_owned(), ..limits("1d", lookback) };
+            limits.max_lookback_text().map(str::to_owned)
         };
         assert_eq!(of("7d", "30d").as_deref(), Some("7d"));
         assert_eq!(of("0", "12h").as_deref(), Some("12h"));

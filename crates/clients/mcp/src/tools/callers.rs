@@ -98,7 +98,7 @@ impl ToolCall for CallersAndCallees {
         if up.has_smaller || down.has_smaller {
             page.note(&format!("Calls with less than {PERCENT_MIN} % of the function's cost are left out."));
         }
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 

@@ -76,7 +76,7 @@ impl ToolCall for Compare {
         if found.left_out > 0 {
             page.note(&format!("{} functions cost too little to be tested.", found.left_out));
         }
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 
@@ -110,7 +110,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     // Names are quoted. The units of amounts come from profiles too, so they are escaped.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
-    let per = if found.per_profile { " per profile" } else { found.describe_scope() };
+    let per = if found.per_profile { " per profile" } else { found.amount_suffix() };
     for (title, name, profiles, side) in
         [("Before", "before", before, &found.baseline), ("After", "after", after, &found.candidate)]
     {
@@ -121,7 +121,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     page.notes(&found.notes);
     if found.tested > 0 {
         let sure = found.confidence * 100.0;
-        page.line(&format!("{}, with {sure:.0} % confidence that none is named by chance.", found.headline()));
+        page.line(&format!("{}, with {sure:.0} % confidence that none is named by chance.", found.format_headline()));
     }
     if !found.changed.is_empty() || !found.uncertain.is_empty() || found.tested == 0 {
         page.line(

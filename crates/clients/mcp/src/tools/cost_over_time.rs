@@ -1,6 +1,6 @@
 //! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
-use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::amount::format_rate_or_amount;
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{GroupRow, Report};
 use flamelake_client::readings::{Part, ReadingsRequest};
@@ -114,7 +114,7 @@ impl ToolCall for CostOverTime {
         let left_out = page.rows("points", rows(&columns, &report), 1.0);
         page.left_out("points", left_out, "earlier points did not fit: raise max_bytes or lower points.");
         page.left_out("groups", groups_left_out, "cheaper groups are left out: filter by labels.");
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 
@@ -128,7 +128,9 @@ fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
         for Column { whole, values, sums, .. } in columns {
             let value = values.get(at).copied().flatten();
             let sum = sums.get(at).copied().flatten();
-            texts.push(value.map_or_else(|| "-".to_owned(), |value| escape(&format_reading(value, &whole.value_unit))));
+            texts.push(
+                value.map_or_else(|| "-".to_owned(), |value| escape(&format_rate_or_amount(value, &whole.value_unit))),
+            );
             costs.push(value.map_or(Value::Null, |value| cost(whole.measure, sum.unwrap_or(0), value)));
             readings.push(value.map_or(Value::Null, reading));
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{FunctionRow, Report};
 use flamelake_client::functions::{FunctionList, FunctionSearch};
-use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
+use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
@@ -61,10 +61,13 @@ impl ToolCall for FindFunction {
         let selector = &profiles.selector;
         let range = profiles.range;
         let search = FunctionSearch { text: &pattern, is_regex: true, limit, selector, range };
-        let by_service =
-            ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
+        let by_service = ReadingsRequest {
+            group_by: vec![SERVICE_NAME.to_owned()],
+            limit: Some(TABLE_ROWS_MAX),
+            ..profiles.request()
+        };
         let index = context.client.functions(&search, &profiles.stored_types);
-        let (index, all) = futures::try_join!(index, context.client.readings(&by_service))?;
+        let (index, all) = futures::try_join!(index, context.client.fetch_readings(&by_service))?;
         let files = files(&index);
         // Query only the services in which the search found a matching function. If the search result was truncated, query all services,
         // because matches may be missing from it.
@@ -121,7 +124,7 @@ impl ToolCall for FindFunction {
         page.left_out("functions", found.saturating_sub(shown), advice);
         let unsearched = services.len().saturating_sub(SERVICES_MAX);
         page.left_out("services", unsearched, "cheaper services were not searched: filter by labels.");
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 

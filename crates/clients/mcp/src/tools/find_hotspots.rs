@@ -78,6 +78,6 @@ impl ToolCall for FindHotspots {
         let shown = report.functions.len() - page.rows("functions", rows.collect(), 1.0);
         let left_out = report.functions_found.saturating_sub(shown);
         page.left_out("functions", left_out, "cheaper functions are left out: raise limit or max_bytes.");
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::reading::Measure;
 use flamelake_analysis::report::CallRow;
-use flamelake_client::readings::{Part, ReadingsRequest, frames_within, share_of_root};
+use flamelake_client::readings::{Part, ReadingsRequest, prune_call_tree, share_of_root};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -91,7 +91,7 @@ impl ToolCall for ExploreFlameGraph {
                 "Frames below {least} % are left out: lower min_percent, or give function to look into one."
             ));
         }
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 
@@ -107,7 +107,7 @@ impl Listing {
     /// percent of the root are omitted.
     pub(super) fn from_tree(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
         let last = first + levels - 1;
-        let frames = frames_within(tree, last, percent_min / 100.0);
+        let frames = prune_call_tree(tree, last, percent_min / 100.0);
         let row = |frame: &CallRow| {
             let depth = frame.depth - first;
             let total = &frame.total;
@@ -123,8 +123,8 @@ impl Listing {
             Row { weight: total.value, text: format!("{:depth$}{share} {} {name}", "", escape(&total.text)), json }
         };
         Self {
-            has_deeper: frames_within(tree, last + 1, percent_min / 100.0).len() > frames.len(),
-            has_smaller: frames_within(tree, last, 0.0).len() > frames.len(),
+            has_deeper: prune_call_tree(tree, last + 1, percent_min / 100.0).len() > frames.len(),
+            has_smaller: prune_call_tree(tree, last, 0.0).len() > frames.len(),
             rows: frames.into_iter().filter(|frame| frame.depth >= first).map(row).collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
-use flamelake_analysis::function_name::ends_with_part;
+use flamelake_analysis::function_name::ends_with_name_segment;
 use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 
@@ -51,7 +51,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     }
     let mut fitting =
         fetch_names(ReadingsRequest { regex: Some(substring_pattern(&names)), ..request }, context).await?;
-    let ends = |name: &String| names.iter().any(|part| ends_with_part(name, part.trim()));
+    let ends = |name: &String| names.iter().any(|part| ends_with_name_segment(name, part.trim()));
     let at = fitting.iter().position(ends).unwrap_or(0);
     if fitting.is_empty() {
         return Err(ToolError(format!(

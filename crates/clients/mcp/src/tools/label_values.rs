@@ -65,7 +65,7 @@ impl LabelValues {
         }
         let mut page = Page::new(self.max_bytes, Link::for_profiles("explore", &profiles).to_url(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
-        if let Some(cut) = context.client.range_cut() {
+        if let Some(cut) = context.client.shortened_range_warning() {
             page.notes(&[Note::new("range_cut", cut)]);
         }
         let rows = labels.iter().map(|(name, values)| {
@@ -80,7 +80,7 @@ impl LabelValues {
         page.note(&format!(
             "At most {EXAMPLES} values of each label are listed. For all values of one with their cost, give label."
         ));
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ToolError> {
@@ -112,6 +112,6 @@ impl LabelValues {
         let shown = report.groups.len() - page.rows("values", rows.collect(), 1.0);
         let left_out = report.groups_found.saturating_sub(shown);
         page.left_out("values", left_out, "cheaper values are left out: raise max_bytes, or filter by labels.");
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }

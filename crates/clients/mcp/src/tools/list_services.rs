@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::kind::list_kinds;
+use flamelake_analysis::kind::group_types_by_measurement;
 use flamelake_analysis::reading::{Note, Reading};
 use flamelake_analysis::report::Report;
-use flamelake_analysis::type_name::short_name;
-use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
+use flamelake_analysis::type_name::short_profile_type_name;
+use flamelake_client::readings::{ReadingsRequest, TABLE_ROWS_MAX};
 use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
@@ -78,7 +78,7 @@ impl ToolCall for ListServices {
         ));
         write_facts(&mut page, first, &context.site);
         for (ranking, costs) in rankings.iter().zip(&costs).skip(1) {
-            let name = quote(&short_name(&ranking.profiles.type_id));
+            let name = quote(&short_profile_type_name(&ranking.profiles.type_id));
             let about = |note: &Note| Note::new(&note.kind, format!("About {name}: {}", note.text));
             let notes = costs.now.notes.iter().filter(|note| note.kind != "range_cut").map(about).collect();
             write_notes(&mut page, &Report { notes, ..costs.now.clone() }, &context.site);
@@ -93,7 +93,10 @@ impl ToolCall for ListServices {
         page.left_out("services_without_type", types.len() - listed.len(), advice);
         page.line(&format!("Profile types, unless a line names others: {}", short_names(common)));
         page.line("Cost; change against the time just before, equally long; service:");
-        page.fact("profile_types", json!(common.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>()));
+        page.fact(
+            "profile_types",
+            json!(common.iter().map(|id| escape(&short_profile_type_name(id))).collect::<Vec<_>>()),
+        );
         let mut rows = Vec::new();
         for (ranking, costs) in rankings.iter().zip(&costs) {
             for group in &costs.now.groups {
@@ -102,7 +105,7 @@ impl ToolCall for ListServices {
                     let own_types = Some(&types[name][..]).filter(|own| *own != common);
                     let mut row = row(rows.len(), name, &group.reading, costs, own_types);
                     if ranking.profiles != rankings[0].profiles {
-                        let kind = short_name(&ranking.profiles.type_id);
+                        let kind = short_profile_type_name(&ranking.profiles.type_id);
                         row.text += &format!("; the cost is that of {}", quote(&kind));
                         row.json["profile_type"] = json!(escape(&kind));
                     }
@@ -117,7 +120,7 @@ impl ToolCall for ListServices {
             listed.len() - shown,
             "more services are left out: raise max_bytes, or filter by labels.",
         );
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 
@@ -136,11 +139,11 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     let mut stored: Vec<String> = types.values().flatten().cloned().collect();
     stored.sort();
     stored.dedup();
-    let mut names: Vec<String> = list_kinds(&stored).into_iter().map(|kind| kind.name).collect();
+    let mut names: Vec<String> = group_types_by_measurement(&stored).into_iter().map(|kind| kind.name).collect();
     if !wanted.trim().is_empty() {
         names = vec![wanted.to_owned()];
     } else if with_types(all.clone(), "cpu", &stored).is_ok() {
-        // Try CPU time first. `list_kinds` does not put it first if it is stored only as sample counts.
+        // Try CPU time first. `group_types_by_measurement` does not put it first if it is stored only as sample counts.
         names.insert(0, "cpu".to_owned());
     }
     let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();
@@ -158,7 +161,8 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
 }
 
 async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ToolError> {
-    let now = ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
+    let now =
+        ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(TABLE_ROWS_MAX), ..profiles.request() };
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
@@ -179,7 +183,7 @@ fn common_types<'a>(sets: impl Iterator<Item = &'a [String]>) -> &'a [String] {
 }
 
 fn short_names(types: &[String]) -> String {
-    types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ")
+    types.iter().map(|id| quote(&short_profile_type_name(id))).collect::<Vec<_>>().join(", ")
 }
 
 /// Builds the row of one service. `own_types` are the service's profile types if they differ from the most common set.
@@ -205,7 +209,7 @@ fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option
     });
     if let Some(types) = own_types {
         text += &format!("; types: {}", short_names(types));
-        json["profile_types"] = json!(types.iter().map(|id| escape(&short_name(id))).collect::<Vec<_>>());
+        json["profile_types"] = json!(types.iter().map(|id| escape(&short_profile_type_name(id))).collect::<Vec<_>>());
     }
     Row { weight: -(place as f64), text, json }
 }

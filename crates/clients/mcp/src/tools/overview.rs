@@ -63,7 +63,7 @@ impl ToolCall for ServiceOverview {
         add_rows(&mut page, "kinds", overview.kinds.iter().map(kind_row), 0.8);
         add_rows(&mut page, "endpoints", overview.endpoints.iter().map(|it| costs_row("endpoint", it)), 0.5);
         add_rows(&mut page, "pods", overview.pods.iter().map(|it| costs_row("pod", it)), 1.0);
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 
@@ -92,7 +92,7 @@ impl ToolCall for FindTrace {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let Self { id, service, from, until, max_bytes } = self;
         let profiles = SelectionArgs { service, from, until, ..SelectionArgs::default() }.profiles(context)?;
-        let report = context.client.trace(&id, &profiles.selector, profiles.range).await?;
+        let report = context.client.find_trace(&id, &profiles.selector, profiles.range).await?;
         let id = if report.span_id.is_empty() { &report.trace_id } else { &report.span_id };
         let mut page =
             Page::new(max_bytes, Link::for_profiles("services", &profiles).with("find", id).to_url(&context.site));
@@ -101,7 +101,7 @@ impl ToolCall for FindTrace {
         add_rows(&mut page, "parts", report.parts.iter().map(part_row), 0.6);
         add_rows(&mut page, "waits", report.waits.iter().map(lead_row), 0.7);
         add_rows(&mut page, "missing", report.missing.iter().map(missing_row), 1.0);
-        Ok(page.finish(context.client.missing()))
+        Ok(page.finish(context.client.missing_data_warning()))
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
-use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::amount::format_rate_or_amount;
 use flamelake_analysis::compare::{Change, Comparison, SameWork};
 use flamelake_analysis::overview::{
     Destination, EmptyReason, LabelCosts, Lead, Overview, PlacedFunction, TracePart, TraceReport,
@@ -22,7 +22,7 @@ use prost::Message;
 use serde_json::json;
 
 use super::*;
-use crate::context::Site;
+use crate::context::DataSourceInfo;
 
 const SECOND: i64 = 1_000_000_000;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -141,7 +141,7 @@ fn report(form: &Form) -> Report {
     let sum = 100 * SECOND;
     let range = (form.number("from").unwrap(), form.number("until").unwrap());
     let value = sum as f64 * factor;
-    let text = format_reading(value, value_unit);
+    let text = format_rate_or_amount(value, value_unit);
     let value_unit = value_unit.to_owned();
     let whole = Reading {
         sum,
@@ -261,7 +261,7 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
 }
 
 async fn ask(name: &str, arguments: Value) -> Result<Answer, ToolError> {
-    let site = Site { page: "http://flame.example/".to_owned(), ..Site::default() };
+    let site = DataSourceInfo { page: "http://flame.example/".to_owned(), ..DataSourceInfo::default() };
     let client = Client::in_process(Router::new().fallback(fake_server), None);
     let context = Context { client, site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")

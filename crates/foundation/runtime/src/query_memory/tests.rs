@@ -14,28 +14,28 @@ fn budget(pressure: MemoryPressure) -> Arc<QueryBudget> {
 /// Returns whether the attempt that succeeded was a frugal one.
 async fn grow(budget: &Arc<QueryBudget>, mebibytes: usize) -> Result<bool, QueryTooLarge> {
     let query = || async {
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         for size in 1..=mebibytes {
             charge.set(size * MIB).await;
-            assert!(budget.bytes() <= 132 << 20, "only small queries may exceed the budget");
+            assert!(budget.reserved_bytes() <= 132 << 20, "only small queries may exceed the budget");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        QueryMemory::current().is_frugal()
+        QueryMemoryAccount::current().should_save_memory()
     };
     budget.run(query).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn queries_that_fit_alone_all_succeed() {
-    let budget = budget(MemoryPressure::never());
+    let budget = budget(MemoryPressure::unlimited());
     let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
-    assert_eq!((budget.bytes(), budget.restarts_and_refusals()), (0, (7, 0)));
+    assert_eq!((budget.reserved_bytes(), budget.restarts_and_refusals()), (0, (7, 0)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_largest_query_gives_way() {
-    let budget = budget(MemoryPressure::never());
+    let budget = budget(MemoryPressure::unlimited());
     let later = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         grow(&budget, 30).await
@@ -45,7 +45,7 @@ async fn the_largest_query_gives_way() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
-    let budget = budget(MemoryPressure::never());
+    let budget = budget(MemoryPressure::unlimited());
     let later = (1..40).map(async |at| {
         tokio::time::sleep(at * Duration::from_millis(60)).await;
         grow(&budget, 40).await
@@ -56,10 +56,10 @@ async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
-    let budget = budget(MemoryPressure::never());
+    let budget = budget(MemoryPressure::unlimited());
     let error = grow(&budget, 129).await.unwrap_err().to_string();
     assert!(error.contains("128 MiB") && error.contains("select fewer services"), "{error}");
-    assert_eq!((budget.bytes(), budget.restarts_and_refusals()), (0, (1, 1)));
+    assert_eq!((budget.reserved_bytes(), budget.restarts_and_refusals()), (0, (1, 1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,11 +73,11 @@ async fn only_small_queries_run_in_a_process_that_is_full() {
 async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
     let budget = budget(MemoryPressure::with_probe(10 << 20, || Some(0)));
     let query = || async {
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         let granted = [10, 11].map(|mebibytes| charge.try_add(mebibytes * MIB));
-        (granted, budget.bytes())
+        (granted, budget.reserved_bytes())
     };
-    assert_eq!((budget.run(query).await, budget.bytes()), (Ok(([true, false], 10 << 20)), 0));
+    assert_eq!((budget.run(query).await, budget.reserved_bytes()), (Ok(([true, false], 10 << 20)), 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,9 +88,9 @@ async fn small_queries_do_not_measure_the_process() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_within_a_query_is_a_part_of_it() {
-    let budget = budget(MemoryPressure::never());
+    let budget = budget(MemoryPressure::unlimited());
     let outer = || async {
-        let _held = Charge::reserve(100 * MIB).await;
+        let _held = MemoryReservation::reserve(100 * MIB).await;
         grow(&budget, 30).await
     };
     assert!(budget.run(outer).await.is_err());

@@ -41,10 +41,10 @@ fn until_stopped(
 async fn parts_stop_in_reverse_order() {
     let mut supervisor = Supervisor::new(SystemClock::shared());
     let events = EventLog::default();
-    supervisor.task("first", SECOND, until_stopped(&events, "first"));
+    supervisor.spawn_task("first", SECOND, until_stopped(&events, "first"));
     let hook = events.clone();
     supervisor.on_stop("second", SECOND, async move { hook.record("second") });
-    supervisor.task("third", SECOND, until_stopped(&events, "third"));
+    supervisor.spawn_task("third", SECOND, until_stopped(&events, "third"));
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(events.read(), ["third", "second", "first"]);
 }
@@ -54,8 +54,8 @@ async fn parts_stop_in_reverse_order() {
 async fn a_part_that_is_late_is_cut_off() {
     let mut supervisor = Supervisor::new(SystemClock::shared());
     let events = EventLog::default();
-    supervisor.task("first", SECOND, until_stopped(&events, "first"));
-    supervisor.task("stuck", SECOND, |_| async { std::future::pending::<Result<(), Infallible>>().await });
+    supervisor.spawn_task("first", SECOND, until_stopped(&events, "first"));
+    supervisor.spawn_task("stuck", SECOND, |_| async { std::future::pending::<Result<(), Infallible>>().await });
     supervisor.on_stop("stuck too", SECOND, std::future::pending());
     let started = tokio::time::Instant::now();
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
@@ -74,8 +74,8 @@ async fn a_task_that_is_gone_ends_the_process() {
     ) -> (Vec<&'static str>, String) {
         let mut supervisor = Supervisor::new(SystemClock::shared());
         let events = EventLog::default();
-        supervisor.task("base", SECOND, until_stopped(&events, "base"));
-        supervisor.task("worker", SECOND, |_| task);
+        supervisor.spawn_task("base", SECOND, until_stopped(&events, "base"));
+        supervisor.spawn_task("worker", SECOND, |_| task);
         let error = supervisor.run_until(std::future::pending()).await.unwrap_err();
         (events.read(), error.to_string())
     }
@@ -91,7 +91,7 @@ async fn parts_of_a_stage_stop_together() {
     let events = EventLog::default();
     for (stage, name) in [(2, "port"), (1, "worker"), (2, "other port")] {
         let events = events.clone();
-        supervisor.stage(stage).task(name, SECOND * 9, move |stop| async move {
+        supervisor.set_shutdown_stage(stage).spawn_task(name, SECOND * 9, move |stop| async move {
             stop.cancelled().await;
             tokio::time::sleep(SECOND).await;
             events.record(name);
@@ -99,7 +99,7 @@ async fn parts_of_a_stage_stop_together() {
         });
     }
     let started = tokio::time::Instant::now();
-    assert_eq!(supervisor.unless_failed(async { 7 }).await, Ok(7));
+    assert_eq!(supervisor.run_unless_task_fails(async { 7 }).await, Ok(7));
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(started.elapsed().as_secs(), 2);
     assert_eq!(events.read()[2], "worker");

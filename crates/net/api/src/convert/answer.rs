@@ -4,9 +4,10 @@
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDots;
 use flamelake_model::query::{
-    PartialAnswer, PartialExemplar, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries, QueryStats, TimeSpan,
+    ExemplarCandidate, PartialAnswer, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries, QueryStats,
+    TimeSpan,
 };
-use flamelake_model::top_k::{Demand, PrunedTreeSet};
+use flamelake_model::top_k::{PrunedTreeSet, TopKRequest};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -40,13 +41,14 @@ pub struct AnswerAssembler {
     end: Option<v1::AnswerEnd>,
     /// The tree nodes that the query asked for. This also holds the call tries (trees of call paths without costs) that the caller has
     /// cached. The answer may refer to those by ID instead of sending them.
-    demand: Demand,
+    demand: TopKRequest,
 }
 
 impl AnswerAssembler {
     /// Creates an assembler for an answer to `query` of at most `bytes_max` encoded bytes.
     pub fn new(query: &PartialQuery, bytes_max: usize) -> Self {
-        let demand = if let PartialQuery::TreeSet { demand, .. } = query { demand.clone() } else { Demand::default() };
+        let demand =
+            if let PartialQuery::TreeSet { demand, .. } = query { demand.clone() } else { TopKRequest::default() };
         Self { data: Vec::new(), bytes_max, end: None, demand }
     }
 
@@ -99,7 +101,7 @@ impl From<PartialResult> for v1::PartialResult {
                 kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
             }
             PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
-            PartialResult::TreeSet(tree_set) => match tree_set.prune() {
+            PartialResult::TreeSet(tree_set) => match tree_set.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => kind::Result::Treetop((&top).into()),
                 PrunedTreeSet::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
                 PrunedTreeSet::Whole(tree) => kind::Result::Tree(tree.encode().into()),
@@ -125,7 +127,7 @@ impl From<PartialResult> for v1::PartialResult {
     }
 }
 
-fn decode_result(result: v1::PartialResult, demand: Demand) -> Result<PartialResult, StatusError> {
+fn decode_result(result: v1::PartialResult, demand: TopKRequest) -> Result<PartialResult, StatusError> {
     let Some(result) = result.result else {
         return Err(StatusError::internal(
             "another process sent a kind of query result that this version does not support: finish the upgrade",
@@ -179,7 +181,7 @@ impl TryFrom<v1::TimeSeries> for PartialTimeSeries {
 
 impl From<PartialPoint> for v1::Point {
     fn from(point: PartialPoint) -> Self {
-        let exemplar = |exemplar: PartialExemplar| v1::Exemplar {
+        let exemplar = |exemplar: ExemplarCandidate| v1::Exemplar {
             timestamp_ms: exemplar.timestamp.0,
             profile_id: exemplar.profile_id.0.to_vec().into(),
             value: exemplar.value,
@@ -199,8 +201,8 @@ impl TryFrom<v1::Point> for PartialPoint {
     type Error = StatusError;
 
     fn try_from(point: v1::Point) -> Result<Self, StatusError> {
-        let exemplar = |exemplar: v1::Exemplar| -> Result<PartialExemplar, StatusError> {
-            Ok(PartialExemplar {
+        let exemplar = |exemplar: v1::Exemplar| -> Result<ExemplarCandidate, StatusError> {
+            Ok(ExemplarCandidate {
                 timestamp: TimestampMs(exemplar.timestamp_ms),
                 profile_id: ProfileId(bytes16(&exemplar.profile_id)?),
                 value: exemplar.value,

@@ -1,13 +1,13 @@
 //! Converts coverage (which processes pushed profiles, and when) and process filters to and from `flamelake.query.v1`.
 
-use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
-use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_model::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushSummary};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::{Labels, StatusError};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{partial_result, process_coverage, process_filter, time_series::Value};
 
-pub(super) fn encode_sample_labels(labels: &SampleLabels) -> Vec<v1::SampleLabels> {
+pub(super) fn encode_sample_labels(labels: &SampleLabelNames) -> Vec<v1::SampleLabels> {
     let services = labels.iter();
     services
         .map(|(service, names)| v1::SampleLabels {
@@ -17,8 +17,8 @@ pub(super) fn encode_sample_labels(labels: &SampleLabels) -> Vec<v1::SampleLabel
         .collect()
 }
 
-pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabels {
-    let mut labels = SampleLabels::default();
+pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabelNames {
+    let mut labels = SampleLabelNames::default();
     for service in services {
         service.names.iter().for_each(|name| labels.insert(&service.service_name, name));
     }
@@ -44,8 +44,8 @@ impl From<v1::ProcessFilter> for ProcessFilter {
     }
 }
 
-impl From<Coverage> for partial_result::Coverage {
-    fn from(coverage: Coverage) -> Self {
+impl From<PushCoverage> for partial_result::Coverage {
+    fn from(coverage: PushCoverage) -> Self {
         Self {
             cell_ms: coverage.cell_ms,
             new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
@@ -55,7 +55,7 @@ impl From<Coverage> for partial_result::Coverage {
     }
 }
 
-impl TryFrom<partial_result::Coverage> for Coverage {
+impl TryFrom<partial_result::Coverage> for PushCoverage {
     type Error = StatusError;
 
     fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
@@ -63,13 +63,13 @@ impl TryFrom<partial_result::Coverage> for Coverage {
             cell_ms: coverage.cell_ms.max(1),
             new_sample_labels: decode_sample_labels(&coverage.new_sample_labels),
             has_states: coverage.has_states,
-            processes: coverage.processes.into_iter().map(ProcessCoverage::try_from).collect::<Result<_, _>>()?,
+            processes: coverage.processes.into_iter().map(ProcessPushCoverage::try_from).collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<ProcessCoverage> for v1::ProcessCoverage {
-    fn from(process: ProcessCoverage) -> Self {
+impl From<ProcessPushCoverage> for v1::ProcessCoverage {
+    fn from(process: ProcessPushCoverage) -> Self {
         let summary =
             |PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
                 first_ms,
@@ -79,7 +79,7 @@ impl From<ProcessCoverage> for v1::ProcessCoverage {
                 timed_pushes,
                 duration_ns,
             };
-        let group = |GroupSums { group, sums }| {
+        let group = |GroupSumsByPushSummary { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
@@ -91,7 +91,7 @@ impl From<ProcessCoverage> for v1::ProcessCoverage {
     }
 }
 
-impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
+impl TryFrom<v1::ProcessCoverage> for ProcessPushCoverage {
     type Error = StatusError;
 
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
@@ -112,7 +112,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
             timed_pushes: summary.timed_pushes,
             duration_ns: summary.duration_ns,
         };
-        let group = |sums: process_coverage::Sums| GroupSums {
+        let group = |sums: process_coverage::Sums| GroupSumsByPushSummary {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };

@@ -1,20 +1,20 @@
 //! Converts function searches and their results to and from `flamelake.query.v1`.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&FunctionIndexQuery> for partial_query::Functions {
-    fn from(query: &FunctionIndexQuery) -> Self {
+impl From<&FunctionSearchQuery> for partial_query::Functions {
+    fn from(query: &FunctionSearchQuery) -> Self {
         let limit = u32::try_from(query.limit).unwrap_or(u32::MAX);
         Self { regex: query.functions.as_str().to_owned(), limit }
     }
 }
 
-impl From<FunctionIndex> for partial_result::Functions {
-    fn from(index: FunctionIndex) -> Self {
+impl From<FunctionSearchResult> for partial_result::Functions {
+    fn from(index: FunctionSearchResult) -> Self {
         let place = |(service, place): (&String, &FunctionOccurrence)| v1::FunctionPlace {
             service_name: service.clone(),
             profile_types: place.profile_types.iter().cloned().collect(),
@@ -31,7 +31,7 @@ impl From<FunctionIndex> for partial_result::Functions {
     }
 }
 
-impl From<partial_result::Functions> for FunctionIndex {
+impl From<partial_result::Functions> for FunctionSearchResult {
     fn from(found: partial_result::Functions) -> Self {
         let mut index = Self::new(found.limit as usize);
         index.more = found.more;

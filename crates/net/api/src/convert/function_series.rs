@@ -3,7 +3,7 @@
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
-    FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
+    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
     PartialFunctionSeries, TotalPoint,
 };
 use flamelake_model::function_sums::FunctionSums;
@@ -16,20 +16,20 @@ use crate::flamelake::query::v1::{partial_result, time_series::Value};
 impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
     fn from(query: &FunctionSeriesQuery) -> Self {
         let functions = match &query.functions {
-            FunctionMatch::All => None,
-            FunctionMatch::Names(names) => Some(Functions::Names(Names { names: names.iter().cloned().collect() })),
-            FunctionMatch::Regex(regex) => Some(Functions::Regex(regex.as_str().to_owned())),
+            FunctionSelector::All => None,
+            FunctionSelector::Names(names) => Some(Functions::Names(Names { names: names.iter().cloned().collect() })),
+            FunctionSelector::Regex(regex) => Some(Functions::Regex(regex.as_str().to_owned())),
         };
         Self { group_by: query.group_by.clone(), step_ms: query.step_ms, functions, as_sums: false }
     }
 }
 
 /// Decodes which functions a query selects. `None` selects all of them.
-pub(super) fn function_match(functions: Option<Functions>) -> Result<FunctionMatch, StatusError> {
+pub(super) fn function_match(functions: Option<Functions>) -> Result<FunctionSelector, StatusError> {
     Ok(match functions {
-        None => FunctionMatch::All,
-        Some(Functions::Names(Names { names })) => FunctionMatch::Names(names.into_iter().collect()),
-        Some(Functions::Regex(text)) => FunctionMatch::Regex(FunctionRegex::new(&text)?),
+        None => FunctionSelector::All,
+        Some(Functions::Names(Names { names })) => FunctionSelector::Names(names.into_iter().collect()),
+        Some(Functions::Regex(text)) => FunctionSelector::Regex(FunctionRegex::new(&text)?),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::heatmap::{Dot, DotKey, HeatmapDots};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDots};
 use flamelake_model::{Labels, ProfileId, StatusError, TimestampNs};
 
 use crate::flamelake::query::v1;
@@ -33,7 +33,7 @@ impl From<HeatmapDots> for v1::HeatmapDots {
 
 /// Dictionary-encodes the labels of a heatmap's dots (profiles or spans). Returns one index per dot, and the distinct label sets that the
 /// indexes refer to.
-fn label_columns(dots: &[Dot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
+fn label_columns(dots: &[HeatmapDot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
     let mut numbers = HashMap::<&Labels, u32>::new();
     let mut sets = Vec::new();
     let labels = dots.iter().map(|dot| {
@@ -68,13 +68,13 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDots {
                 .ok_or_else(|| malformed_columns("an index of a label set that does not exist")),
         };
         let dot = |at: usize| {
-            let key = DotKey {
+            let key = HeatmapDotKey {
                 time: TimestampNs(columns.times_ns[at]),
                 profile_id: ProfileId(id_at(&columns.profile_ids, at)),
                 span_id: columns.span_ids.get(at).copied().unwrap_or_default(),
                 trace_id: id_at(&columns.trace_ids, at),
             };
-            Ok(Dot { key, value: columns.values[at], labels: labels_at(at)? })
+            Ok(HeatmapDot { key, value: columns.values[at], labels: labels_at(at)? })
         };
         let dots = (0..count).map(dot).collect::<Result<Vec<_>, StatusError>>()?;
         Ok(Self { group: columns.group.into_iter().map(|value| value.value).collect(), dots })

@@ -1,9 +1,9 @@
 //! Converts two types to and from the protobuf messages of `flamelake.query.v1`. `LocalTopK` holds the costliest call tree nodes that one
-//! process has found, and `Demand` is the querier's request for such nodes.
+//! process has found, and `TopKRequest` is the querier's request for such nodes.
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{Demand, LocalTopK, LocalTopKNode};
+use flamelake_model::top_k::{LocalTopK, LocalTopKNode, TopKRequest};
 use flamelake_model::{StatusError, common_divisor};
 
 use crate::flamelake::query::v1;
@@ -26,7 +26,7 @@ impl From<&LocalTopK> for v1::Treetop {
             values: column(|node| node.value),
             rests: column(|node| node.rest),
             unit,
-            bound: top.bound(),
+            bound: top.omitted_total_max(),
         }
     }
 }
@@ -51,13 +51,13 @@ impl TryFrom<v1::Treetop> for LocalTopK {
     }
 }
 
-impl From<&Demand> for kind::Demand {
-    fn from(demand: &Demand) -> Self {
+impl From<&TopKRequest> for kind::Demand {
+    fn from(demand: &TopKRequest) -> Self {
         Self { heaviest: demand.heaviest as u64, floor: demand.floor, listed: demand.listed.as_deref().map(Into::into) }
     }
 }
 
-impl TryFrom<kind::Demand> for Demand {
+impl TryFrom<kind::Demand> for TopKRequest {
     type Error = StatusError;
 
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::CoverageQuery;
-use flamelake_model::function_index::FunctionIndexQuery;
+use flamelake_model::coverage::PushCoverageQuery;
+use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{DotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgo, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::stack_filter::{Granularity, StackFilter};
-use flamelake_model::top_k::Demand;
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
+use flamelake_model::top_k::TopKRequest;
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 
 use super::bytes16;
@@ -21,7 +21,7 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
-use crate::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
+use crate::roles::{IngesterQuery, LogWatermark, StoreGatewayQuery};
 
 impl From<&PartialQuery> for v1::PartialQuery {
     fn from(query: &PartialQuery) -> Self {
@@ -48,7 +48,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let filter = filter.clone();
                 let functions = functions.clone();
                 let series = FunctionSeriesQuery { selection, filter, functions, group_by: Vec::new(), step_ms: 1 };
-                in_one_bucket = series.over_whole_range();
+                in_one_bucket = series.with_range_as_single_bucket();
                 sent_selection = &in_one_bucket.selection;
                 let details = kind::FunctionSeries { as_sums: true, ..(&in_one_bucket).into() };
                 (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))
@@ -76,7 +76,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let details = kind::Heatmap {
                     group_by: query.group_by.clone(),
                     step_ms: query.step_ms,
-                    spans: query.kind == DotKind::Span,
+                    spans: query.kind == HeatmapDotKind::Span,
                     labels: query.labels,
                 };
                 (None, Kind::Heatmap(details))
@@ -98,7 +98,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
             filter: filter.map(v1::SampleFilter::from),
             kind: Some(kind),
         };
-        match query.stacks() {
+        match query.stack_filter() {
             Some(stacks) => encode_filtered(plain, stacks),
             None => plain,
         }
@@ -112,7 +112,7 @@ fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::Partial
     let filtered = kind::Filtered {
         query: Some(Box::new(query)),
         stacks: stacks.to_string(),
-        positions: stacks.granularity == Granularity::Position,
+        positions: stacks.granularity == FrameGranularity::Position,
         corrections: stacks.corrections.iter().map(correction).collect(),
         labels: stacks.labels.clone(),
     };
@@ -122,13 +122,13 @@ fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::Partial
 fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError> {
     let mut stacks = StackFilter { labels: filtered.labels, ..StackFilter::parse(&filtered.stacks)? };
     if filtered.positions {
-        stacks.granularity = Granularity::Position;
+        stacks.granularity = FrameGranularity::Position;
     }
     for v1::Label { name, value } in filtered.corrections {
-        stacks.corrections.insert(name, StackFilter::parse_correction(&value)?);
+        stacks.corrections.insert(name, StackFilter::parse_code_origin_overrides(&value)?);
     }
     let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
-    query.filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
+    query.sample_filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
     Ok(query)
 }
 
@@ -144,12 +144,14 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             Kind::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
             Kind::Tree(kind::Tree { demand: None, whole: None }) => Self::Tree { selection, filter },
             Kind::Tree(kind::Tree { demand, whole }) => {
-                let demand = demand.map(Demand::try_from).transpose()?.unwrap_or_default();
-                Self::TreeSet { selection, filter, demand: Demand { whole: whole.map(Into::into), ..demand } }
+                let demand = demand.map(TopKRequest::try_from).transpose()?.unwrap_or_default();
+                Self::TreeSet { selection, filter, demand: TopKRequest { whole: whole.map(Into::into), ..demand } }
             }
             Kind::Pprof(kind::Pprof { go_pgo, shown }) => {
-                let go_pgo = go_pgo
-                    .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
+                let go_pgo = go_pgo.map(|pgo| GoPgoOptions {
+                    keep_locations: pgo.keep_locations,
+                    aggregate_callees: pgo.aggregate_callees,
+                });
                 let shown = shown.map(flamelake_model::top_k::LocalTopK::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
@@ -172,18 +174,18 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             }
             Kind::Functions(kind::Functions { regex, limit }) => {
                 let functions = FunctionRegex::new(&regex)?;
-                Self::Functions(FunctionIndexQuery { selection, functions, limit: limit as usize })
+                Self::Functions(FunctionSearchQuery { selection, functions, limit: limit as usize })
             }
             Kind::Heatmap(kind::Heatmap { group_by, step_ms, spans, labels }) => {
                 check_step(step_ms)?;
-                let kind = if spans { DotKind::Span } else { DotKind::Profile };
+                let kind = if spans { HeatmapDotKind::Span } else { HeatmapDotKind::Profile };
                 Self::Heatmap(HeatmapQuery { selection, group_by, step_ms, kind, labels })
             }
             Kind::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
                 check_step(cell_ms)?;
                 let profile_ids = filter.profile_ids;
                 let sample_labels = decode_sample_labels(&sample_labels);
-                Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
+                Self::Coverage(PushCoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
             }
             Kind::TimeSpan(_) => Self::TimeSpan(selection),
             Kind::Filtered(filtered) => decode_filtered(*filtered)?,
@@ -292,7 +294,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
 
 impl From<&IngesterQuery> for ingester::v1::QueryRequest {
     fn from(request: &IngesterQuery) -> Self {
-        let mark = |mark: &Watermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
+        let mark = |mark: &LogWatermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
         Self {
             tenant: request.tenant.to_string(),
             catalog_version: request.catalog_version,
@@ -306,9 +308,9 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
     type Error = StatusError;
 
     fn try_from(request: ingester::v1::QueryRequest) -> Result<Self, StatusError> {
-        let mark = |mark: ingester::v1::Watermark| Watermark { log: mark.log, through: mark.through };
+        let mark = |mark: ingester::v1::Watermark| LogWatermark { log: mark.log, through: mark.through };
         Ok(Self {
-            tenant: tenant(&request.tenant)?,
+            tenant: parse_tenant_id(&request.tenant)?,
             catalog_version: request.catalog_version,
             watermarks: request.watermarks.into_iter().map(mark).collect(),
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
@@ -332,7 +334,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
 
     fn try_from(request: storegateway::v1::QueryRequest) -> Result<Self, StatusError> {
         Ok(Self {
-            tenant: tenant(&request.tenant)?,
+            tenant: parse_tenant_id(&request.tenant)?,
             blocks: request.blocks,
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
             exclude_missing: request.exclude_missing,
@@ -341,6 +343,6 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
 }
 
 /// Parses the tenant ID in a request from another server process.
-pub fn tenant(text: &str) -> Result<TenantId, StatusError> {
+pub fn parse_tenant_id(text: &str) -> Result<TenantId, StatusError> {
     TenantId::parse(text).map_err(|error| StatusError::from_coded(&error))
 }

@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTrie, Demand, KnownTries, SourceTree, TreeSet, TrieId, WholeTrees};
+use flamelake_model::top_k::{
+    CallTrie, CompleteTreeConditions, QuerierCachedTries, SourceTree, TopKRequest, TreeSet, TrieId,
+};
 use flamelake_model::{ExactDivisor, StatusError, common_divisor};
 
 use super::bytes16;
@@ -11,26 +13,26 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&WholeTrees> for partial_query::WholeTrees {
-    fn from(whole: &WholeTrees) -> Self {
+impl From<&CompleteTreeConditions> for partial_query::WholeTrees {
+    fn from(whole: &CompleteTreeConditions) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for WholeTrees {
+impl From<partial_query::WholeTrees> for CompleteTreeConditions {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = KnownTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
+        let known = QuerierCachedTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier, each as a call trie (its call paths without costs) and a list of costs. If the querier has cached a
 /// trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[SourceTree], known: &KnownTries) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[SourceTree], known: &QuerierCachedTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &SourceTree, known: &KnownTries) -> v1::TrieValues {
+fn encode_tree(tree: &SourceTree, known: &QuerierCachedTries) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
@@ -49,7 +51,7 @@ fn encode_tree(tree: &SourceTree, known: &KnownTries) -> v1::TrieValues {
 }
 
 /// Decodes the call trees that another server process has sent. `demand` is the request for tree nodes that they answer.
-pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Result<TreeSet, StatusError> {
+pub(super) fn decode_trees(sent: partial_result::Trees, demand: TopKRequest) -> Result<TreeSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
     let mut trees = TreeSet::new(demand);
     for tree in sent.trees {
@@ -58,7 +60,7 @@ pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Resul
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTree, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<QuerierCachedTries>) -> Result<SourceTree, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -77,7 +79,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<SourceTr
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
     let tree = SourceTree::from_sorted_values(trie, &nodes, &values);
-    Ok(if is_known { tree.with_cache_entry(Arc::<KnownTries>::clone(known)) } else { tree })
+    Ok(if is_known { tree.with_cache_entry(Arc::<QuerierCachedTries>::clone(known)) } else { tree })
 }
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below

@@ -20,7 +20,7 @@ pub struct BlockUnderRemoval {
 
 /// Stored data that is derived from profiles.
 #[async_trait]
-pub trait DerivedData: Debug + Send + Sync {
+pub trait DerivedDataStore: Debug + Send + Sync {
     /// Called before profiles are removed from these blocks, while the blocks can still be read. It can be called several times for the
     /// same block.
     async fn before_removal(&self, _tenant: &TenantId, _blocks: &[BlockUnderRemoval]) {}

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 
-use super::member::Member;
+use super::member::ClusterMemberHandle;
 
 /// A request that an ingester durably store profiles of one tenant. Each profile is a frame: one normalised profile of one service.
 #[derive(Clone, Debug)]
@@ -25,12 +25,12 @@ pub struct AppendRequest {
 /// One frame (a normalised profile of one service) in an [`AppendRequest`]. Only `encoded` is sent to another process.
 #[derive(Clone, Debug)]
 pub struct AppendFrame {
-    /// The output of [`Frame::encode`].
+    /// The output of [`ProfileFrame::encode`].
     pub encoded: Bytes,
     /// Decides which ingester gets this profile if its service is spread over several ingesters.
     pub shard_key: u64,
     /// The decoded frame, if available, so that an ingester in the same process need not decode it again.
-    pub decoded: Option<Arc<Frame>>,
+    pub decoded: Option<Arc<ProfileFrame>>,
 }
 
 impl AppendRequest {
@@ -44,7 +44,7 @@ impl AppendRequest {
 /// The position up to which a tenant's data in one write-ahead log is also stored in committed blocks. All rows with `seq <= through` are
 /// in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Watermark {
+pub struct LogWatermark {
     /// The id of the log, as `<ingester>/<epoch>`.
     pub log: String,
     /// The sequence number of the last log segment (a group of pushes written together) whose rows are in blocks.
@@ -61,7 +61,7 @@ pub struct IngesterQuery {
     pub catalog_version: u64,
     /// For each write-ahead log, the last position that is stored in blocks as of `catalog_version`. At least the logs that the query reads
     /// are included. A log without an entry has no rows in blocks.
-    pub watermarks: Vec<Watermark>,
+    pub watermarks: Vec<LogWatermark>,
     /// What to compute from the rows.
     pub query: PartialQuery,
 }
@@ -105,7 +105,7 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 
 /// The ingesters that accept pushes, according to the ring at this moment.
 #[async_trait]
-pub trait AppendTargets: Send + Sync {
+pub trait IngestersForPushes: Send + Sync {
     /// Returns up to `count` ingesters to which a service's profiles can be sent, in order of preference. The ingester that is assigned to
     /// the service comes first. The rest of the tenant's `tenant_shards` ingesters follow, and then their neighbours on the hash ring.
     /// Empty if no ingester accepts pushes.
@@ -115,7 +115,7 @@ pub trait AppendTargets: Send + Sync {
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<Member<dyn IngesterAppendApi>>;
+    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>>;
     /// Returns the number of ingesters over which a service is spread, as agreed by all distributors for profiles with the timestamp
     /// `time_ns`. If `service` is `None`, the number is for the whole tenant. `needed` is the number that this distributor's own traffic
     /// requires.
@@ -134,7 +134,7 @@ pub struct IngesterSet {
     pub epoch: u64,
     /// The ingesters. A complete query result requires a response from each of them. The exception is an ingester in `marking` that holds
     /// no rows of the tenant.
-    pub members: Vec<Member<dyn IngesterQueryApi>>,
+    pub members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
     /// The names of the ingesters that announce which tenants they hold rows of. They do so with an entry, called an open mark, in the
     /// tenant's catalog (its list of blocks). A query can skip such an ingester if the catalog has no open mark for it.
     pub marking: BTreeSet<String>,
@@ -142,7 +142,7 @@ pub struct IngesterSet {
 
 /// The ingesters that a query must read from, according to the ring at this moment.
 #[async_trait]
-pub trait QueryTargets: Send + Sync {
+pub trait IngestersForQueries: Send + Sync {
     /// Returns the current set of ingesters.
     fn all(&self) -> IngesterSet;
     /// Waits until this process's copy of the ring (the list of cluster members) has reached the version `epoch`, which another process has
@@ -154,7 +154,7 @@ pub trait QueryTargets: Send + Sync {
         std::future::pending().await
     }
     /// Returns the ingesters that can answer in place of an unresponsive one, in order of preference. Empty if they cannot read its log.
-    fn stand_ins(&self, _missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
         Vec::new()
     }
     /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
@@ -170,22 +170,22 @@ pub trait QueryTargets: Send + Sync {
 /// Finds the ingesters that take part in deleting profiles. Each must write its in-memory rows into blocks and then delete its write-ahead
 /// log.
 #[async_trait]
-pub trait AdminTargets: Send + Sync {
+pub trait IngestersForDeletes: Send + Sync {
     /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd
     /// is unavailable. The error names an ingester that did not respond.
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         Ok(())
     }
     /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
-    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>>;
+    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>>;
 }
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct SingleIngester<T: ?Sized>(pub Member<T>);
+pub struct SingleIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
 
 #[async_trait]
-impl QueryTargets for SingleIngester<dyn IngesterQueryApi> {
+impl IngestersForQueries for SingleIngester<dyn IngesterQueryApi> {
     fn all(&self) -> IngesterSet {
         IngesterSet { epoch: 0, members: vec![self.0.clone()], marking: BTreeSet::new() }
     }
@@ -195,8 +195,8 @@ impl QueryTargets for SingleIngester<dyn IngesterQueryApi> {
     }
 }
 
-impl AdminTargets for SingleIngester<dyn IngesterAdminApi> {
-    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+impl IngestersForDeletes for SingleIngester<dyn IngesterAdminApi> {
+    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 /// The subject of a broadcast request, which determines the members that receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Topic {
+pub enum BroadcastTopic {
     /// The list of tenants and tokens that the admin API manages, and the usage counters. Sent to all processes.
     Admin = 1,
     /// Statistics about pushes: which were refused, their costs, and the cardinality of their labels. Sent to distributors.
@@ -19,23 +19,24 @@ pub enum Topic {
 
 /// Answers the requests of one topic.
 #[async_trait]
-pub trait InquiryHandler: Send + Sync {
+pub trait BroadcastHandler: Send + Sync {
     /// Handles a JSON-encoded request and returns the JSON-encoded response.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError>;
 }
 
 /// Broadcasts a request to all healthy processes of the cluster, including this one.
 #[async_trait]
-pub trait Inquiries: Send + Sync {
+pub trait Broadcaster: Send + Sync {
     /// Sends a JSON request and returns each member's name and response. A member that runs an older release fails with `unimplemented`.
-    async fn ask_in_json(&self, topic: Topic, request: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)>;
+    async fn ask_in_json(&self, topic: BroadcastTopic, request: Vec<u8>)
+    -> Vec<(String, Result<Vec<u8>, StatusError>)>;
 }
 
-impl dyn Inquiries {
-    /// Like [`Inquiries::ask_in_json`], but serialises the request and deserialises the responses.
-    pub async fn ask<A: DeserializeOwned>(
+impl dyn Broadcaster {
+    /// Like [`Broadcaster::ask_in_json`], but serialises the request and deserialises the responses.
+    pub async fn broadcast<A: DeserializeOwned>(
         &self,
-        topic: Topic,
+        topic: BroadcastTopic,
         request: &impl Serialize,
     ) -> Vec<(String, Result<A, StatusError>)> {
         let answers = self.ask_in_json(topic, to_json(request)).await;

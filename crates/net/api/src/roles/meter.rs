@@ -43,14 +43,14 @@ impl DailyUsage {
 
 /// In-memory usage counters per day, tenant and service. Days are numbered from 1970, in UTC.
 #[derive(Debug)]
-pub struct Meter {
+pub struct UsageMeter {
     lives: TenantLives,
     /// The counts of each day, and how many pairs of tenant and service they contain.
     days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
 }
 
-impl Meter {
+impl UsageMeter {
     /// Creates empty usage counters. `lives` tells which incarnation of each tenant name is current, so that a removed and recreated tenant
     /// is counted separately.
     pub fn new(lives: TenantLives) -> Self {
@@ -58,11 +58,11 @@ impl Meter {
     }
 
     /// Applies `change` to today's counters for a tenant's service, and drops the days before yesterday.
-    pub fn count(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
+    pub fn record_usage(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
         let life = self.lives.current(tenant).to_string();
         let mut days = self.days.lock();
         let today = now_ms.div_euclid(DAY_MS);
-        let service = Self::shorten(service);
+        let service = Self::truncate_service_name(service);
         days.retain(|day, _| *day >= today - 1);
         let (DailyUsage(tenants), entries) = days.entry(today).or_default();
         if let Some(work) = tenants.get_mut(&life).and_then(|services| services.get_mut(service)) {
@@ -77,12 +77,12 @@ impl Meter {
     }
 
     /// Truncates a service name to the length under which it is counted.
-    pub fn shorten(service: &str) -> &str {
+    pub fn truncate_service_name(service: &str) -> &str {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
     /// Adds these usage counters to `days`, for one tenant or, if `tenant` is `None`, for all.
-    pub fn add_to(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
+    pub fn add_usage_to(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
         self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
     }
 
@@ -115,14 +115,14 @@ mod tests {
 
     #[test]
     fn tenants_with_many_services_leave_another_its_names() {
-        let meter = Meter::new(TenantLives::default());
+        let meter = UsageMeter::new(TenantLives::default());
         for entry in 0..2 * ENTRIES_MAX {
             let tenant = TenantId::parse(&format!("busy-{}", entry % 8)).unwrap();
-            meter.count(0, &tenant, &entry.to_string(), |_| {});
+            meter.record_usage(0, &tenant, &entry.to_string(), |_| {});
         }
-        meter.count(0, &TenantId::parse("quiet").unwrap(), "shop", |_| {});
+        meter.record_usage(0, &TenantId::parse("quiet").unwrap(), "shop", |_| {});
         let mut days = BTreeMap::new();
-        meter.add_to(&mut days, Some("quiet"));
+        meter.add_usage_to(&mut days, Some("quiet"));
         assert_eq!(days[&0].0["quiet"].keys().collect::<Vec<_>>(), ["shop"]);
     }
 }

@@ -2,24 +2,24 @@
 //! later. The querier treats them like all others: they wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::Coverage;
-use flamelake_model::process::SampleLabels;
+use flamelake_model::coverage::PushCoverage;
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
-use flamelake_model::recording_rule::RuleValue;
+use flamelake_model::recording_rule::RecordedAggregation;
 use flamelake_model::selector::Selector;
-use flamelake_model::{Answer, ProfileType, StatusError, TenantId};
+use flamelake_model::{AnswerWithExclusions, ProfileType, StatusError, TenantId};
 
 use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
 
 /// Answers the RPC method `SelectMergeStacktraces`.
 #[async_trait]
-pub trait MergeStacktraces: Send + Sync {
+pub trait StacktraceMerger: Send + Sync {
     /// Merges the matching profiles of all `tenants` and returns them in the format that the request names.
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
         request: SelectMergeStacktracesRequest,
-    ) -> Result<Answer<SelectMergeStacktracesResponse>, StatusError>;
+    ) -> Result<AnswerWithExclusions<SelectMergeStacktracesResponse>, StatusError>;
 }
 
 /// A query for the sum or the average of all profile values in one time window.
@@ -36,7 +36,7 @@ pub struct WindowQuery {
     /// Names of the labels to group by.
     pub group_by: Vec<String>,
     /// Whether the values are added up or averaged.
-    pub value: RuleValue,
+    pub value: RecordedAggregation,
     /// Start in Unix milliseconds, exclusive.
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
@@ -68,9 +68,9 @@ pub struct EmptyRangeQuery {
 
 /// Answers [`WindowQuery`].
 #[async_trait]
-pub trait WindowTotals: Send + Sync {
+pub trait WindowTotalsReader: Send + Sync {
     /// Returns one entry for each group that has profiles in the window.
-    async fn window_totals(&self, query: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError>;
+    async fn window_totals(&self, query: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
     async fn is_silent(&self, _query: EmptyRangeQuery) -> bool {
@@ -80,7 +80,7 @@ pub trait WindowTotals: Send + Sync {
 
 /// Whether a client waits for the answer of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Urgency {
+pub enum QueryPriority {
     /// A client is waiting for the result.
     Interactive,
     /// No client is waiting, so interactive queries run first.
@@ -90,13 +90,13 @@ pub enum Urgency {
 /// Runs queries with exact results, for the server components that analyse profiles themselves. The caller must keep time ranges within the
 /// retention period.
 #[async_trait]
-pub trait ProfileReads: WindowTotals {
+pub trait ProfileQueryRunner: WindowTotalsReader {
     /// Returns the merged result of a query. It fails if any data could not be read.
     async fn read(
         &self,
         tenant: &TenantId,
         query: PartialQuery,
-        urgency: Urgency,
+        urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError>;
 
     /// Returns when each profiled process pushed profiles, in time buckets of `cell_ms` milliseconds. Also returns the labels that are set
@@ -106,6 +106,6 @@ pub trait ProfileReads: WindowTotals {
         tenant: &TenantId,
         selection: Selection,
         cell_ms: i64,
-        urgency: Urgency,
-    ) -> Result<(Coverage, SampleLabels), StatusError>;
+        urgency: QueryPriority,
+    ) -> Result<(PushCoverage, SampleLabelNames), StatusError>;
 }

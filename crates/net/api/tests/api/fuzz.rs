@@ -18,14 +18,14 @@ use serde::de::DeserializeOwned;
 fn check<M: Message + Default + Clone + Serialize + DeserializeOwned>(name: &str, good: &[M]) {
     let mut json: Vec<Vec<u8>> = good.iter().map(|message| serde_json::to_vec(message).unwrap()).collect();
     json.push(br#"{"unknown":[{"a":null},1e3,"x"],"start":"1","end":2,"step":"NaN"}"#.to_vec());
-    fuzz::run(&format!("{name} as JSON"), &json, |bytes| {
+    fuzz::fuzz_with_mutations(&format!("{name} as JSON"), &json, |bytes| {
         let Ok(message) = serde_json::from_slice::<M>(bytes) else { return };
         let binary = message.encode_to_vec();
         assert_eq!(M::decode(binary.as_slice()).unwrap().encode_to_vec(), binary);
         same_as_json(&message, &binary);
     });
     let binary: Vec<Vec<u8>> = good.iter().map(Message::encode_to_vec).collect();
-    fuzz::run(&format!("{name} as protobuf"), &binary, |bytes| {
+    fuzz::fuzz_with_mutations(&format!("{name} as protobuf"), &binary, |bytes| {
         if let Ok(message) = M::decode(bytes) {
             same_as_json(&message, &message.encode_to_vec());
         }
@@ -77,7 +77,7 @@ fn stacktraces() -> SelectMergeStacktracesRequest {
 
 #[test]
 fn fuzz_push_request() {
-    let raw_profile = ProfileBuilder::cpu().folded("main;a 1").gzip().into();
+    let raw_profile = ProfileBuilder::cpu().folded_stacks("main;a 1").gzip().into();
     let sample = RawSample { raw_profile, id: "7".to_owned() };
     let labels = vec![LabelPair { name: "service_name".to_owned(), value: "shop \u{1F600}".to_owned() }];
     let series = RawProfileSeries { labels, samples: vec![sample, RawSample::default()], annotations: Vec::new() };

@@ -3,24 +3,28 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
-use flamelake_api::roles::{IngesterQuery, Watermark};
+use flamelake_api::roles::{IngesterQuery, LogWatermark};
 use flamelake_api::{AnswerAssembler, answer_chunks};
-use flamelake_model::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
+use flamelake_model::coverage::{
+    GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushCoverageQuery, PushSummary,
+};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
-    FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
+    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
     PartialFunctionSeries, TotalPoint,
 };
 use flamelake_model::function_sums::FunctionSums;
-use flamelake_model::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
-use flamelake_model::process::{ProcessFilter, SampleLabels};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{
-    ExemplarKind, GoPgo, PartialAnswer, PartialExemplar, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries,
-    QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
+    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialAnswer, PartialPoint, PartialQuery, PartialResult,
+    PartialTimeSeries, QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
 };
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{Granularity, StackFilter};
-use flamelake_model::top_k::{Demand, KnownTries, LocalTopK, LocalTopKNode, SourceTree, TreeSet, TrieId, WholeTrees};
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
+use flamelake_model::top_k::{
+    CompleteTreeConditions, LocalTopK, LocalTopKNode, QuerierCachedTries, SourceTree, TopKRequest, TreeSet, TrieId,
+};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -38,7 +42,7 @@ fn filter() -> SampleFilter {
     stacks.corrections.insert("shop".to_owned(), StackFilter::parse("as_own=package:lib").unwrap());
     SampleFilter {
         stacks: Some(
-            StackFilter { granularity: Granularity::Position, labels: vec!["pod".to_owned()], ..stacks }.into(),
+            StackFilter { granularity: FrameGranularity::Position, labels: vec!["pod".to_owned()], ..stacks }.into(),
         ),
         profile_ids: vec![ProfileId([7; 16])],
         span_ids: vec![1, u64::MAX],
@@ -54,21 +58,21 @@ fn filter() -> SampleFilter {
     }
 }
 
-fn sample_labels() -> SampleLabels {
-    let mut labels = SampleLabels::default();
+fn sample_labels() -> SampleLabelNames {
+    let mut labels = SampleLabelNames::default();
     labels.insert("shop", "handler");
     labels
 }
 
-fn coverage() -> Coverage {
+fn coverage() -> PushCoverage {
     let summary = PushSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
-    let groups = vec![GroupSums { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+    let groups = vec![GroupSumsByPushSummary { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
-        vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
-    Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
+        vec![ProcessPushCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    PushCoverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
-fn functions(functions: FunctionMatch) -> PartialQuery {
+fn functions(functions: FunctionSelector) -> PartialQuery {
     PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),
         filter: filter(),
@@ -84,13 +88,16 @@ fn local_top_k() -> LocalTopK {
     LocalTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> WholeTrees {
-    WholeTrees { bytes_max: 1 << 20, known: KnownTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into() }
+fn whole_trees() -> CompleteTreeConditions {
+    CompleteTreeConditions {
+        bytes_max: 1 << 20,
+        known: QuerierCachedTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
+    }
 }
 
 fn function_sums() -> PartialQuery {
     let filter = SampleFilter { within: None, ..filter() };
-    let functions = FunctionMatch::Names(["a".to_owned()].into());
+    let functions = FunctionSelector::Names(["a".to_owned()].into());
     PartialQuery::FunctionSums { selection: selection(), filter, functions }
 }
 
@@ -100,22 +107,27 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::LabelValues { selection: selection(), name: "pod".to_owned() },
         PartialQuery::Series { selection: selection(), label_names: vec!["a".to_owned()] },
         PartialQuery::Tree { selection: selection(), filter: filter() },
-        PartialQuery::TreeSet { selection: selection(), filter: filter(), demand: Demand::first(5) },
+        PartialQuery::TreeSet { selection: selection(), filter: filter(), demand: TopKRequest::for_first_round(5) },
         PartialQuery::TreeSet {
             selection: selection(),
             filter: filter(),
-            demand: Demand { heaviest: 3, floor: 9, listed: Some(local_top_k().into()), whole: Some(whole_trees()) },
+            demand: TopKRequest {
+                heaviest: 3,
+                floor: 9,
+                listed: Some(local_top_k().into()),
+                whole: Some(whole_trees()),
+            },
         },
         PartialQuery::TreeSet {
             selection: selection(),
             filter: filter(),
-            demand: Demand { whole: Some(whole_trees()), ..Demand::default() },
+            demand: TopKRequest { whole: Some(whole_trees()), ..TopKRequest::default() },
         },
         function_sums(),
         PartialQuery::Pprof {
             selection: selection(),
             filter: SampleFilter::default(),
-            go_pgo: Some(GoPgo { keep_locations: 5, aggregate_callees: true }),
+            go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
             shown: Some(local_top_k().into()),
         },
         PartialQuery::Pprof { selection: selection(), filter: filter(), go_pgo: None, shown: None },
@@ -126,11 +138,11 @@ fn queries() -> Vec<PartialQuery> {
             step_ms: 15_000,
             exemplars: ExemplarKind::Individual,
         }),
-        functions(FunctionMatch::All),
-        functions(FunctionMatch::Names(BTreeSet::new())),
-        functions(FunctionMatch::Names(BTreeSet::from(["a.b".to_owned(), "main".to_owned()]))),
-        functions(FunctionMatch::Regex(FunctionRegex::new("a|b.*").unwrap())),
-        PartialQuery::Functions(FunctionIndexQuery {
+        functions(FunctionSelector::All),
+        functions(FunctionSelector::Names(BTreeSet::new())),
+        functions(FunctionSelector::Names(BTreeSet::from(["a.b".to_owned(), "main".to_owned()]))),
+        functions(FunctionSelector::Regex(FunctionRegex::new("a|b.*").unwrap())),
+        PartialQuery::Functions(FunctionSearchQuery {
             selection: Selection { profile_type: None, ..selection() },
             functions: FunctionRegex::containing("a.b").unwrap(),
             limit: 7,
@@ -139,10 +151,10 @@ fn queries() -> Vec<PartialQuery> {
             selection: selection(),
             group_by: vec!["pod".to_owned()],
             step_ms: 15_000,
-            kind: DotKind::Span,
+            kind: HeatmapDotKind::Span,
             labels: true,
         }),
-        PartialQuery::Coverage(CoverageQuery {
+        PartialQuery::Coverage(PushCoverageQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: vec![ProfileId([7; 16])],
@@ -160,7 +172,7 @@ fn queries_survive() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
-            watermarks: vec![Watermark { log: "one/X".to_owned(), through: 3 }],
+            watermarks: vec![LogWatermark { log: "one/X".to_owned(), through: 3 }],
             query,
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();
@@ -177,7 +189,7 @@ fn results() -> Vec<PartialResult> {
         timestamp: TimestampMs(1),
         sum: -4,
         profiles: 2,
-        exemplars: vec![PartialExemplar {
+        exemplars: vec![ExemplarCandidate {
             timestamp: TimestampMs(2),
             profile_id: ProfileId([3; 16]),
             value: 9,
@@ -205,8 +217,8 @@ fn results() -> Vec<PartialResult> {
     ]
 }
 
-fn function_index() -> FunctionIndex {
-    let mut index = FunctionIndex::new(2);
+fn function_index() -> FunctionSearchResult {
+    let mut index = FunctionSearchResult::new(2);
     for (name, service, at) in [("main", "shop", -1), ("main", "bank", 2), ("a", "shop", 3), ("z", "shop", 3)] {
         let place = FunctionOccurrence {
             profile_types: BTreeSet::from(["a:b:c:d:e".to_owned()]),
@@ -249,8 +261,8 @@ fn columns_of_functions_must_fit_each_other() {
 }
 
 fn dots(profiles: bool) -> HeatmapDots {
-    let dot = |number: u8| Dot {
-        key: DotKey {
+    let dot = |number: u8| HeatmapDot {
+        key: HeatmapDotKey {
             time: TimestampNs(number.into()),
             profile_id: ProfileId([if profiles { number } else { 0 }; 16]),
             span_id: if profiles { 0 } else { number.into() },
@@ -313,8 +325,11 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
     let source = SourceTree::from(&tree);
-    let asking = |known: KnownTries| {
-        let demand = Demand { whole: Some(WholeTrees { known: known.into(), ..whole_trees() }), ..Demand::first(50) };
+    let asking = |known: QuerierCachedTries| {
+        let demand = TopKRequest {
+            whole: Some(CompleteTreeConditions { known: known.into(), ..whole_trees() }),
+            ..TopKRequest::for_first_round(50)
+        };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
     };
     let send = |asked: &PartialQuery, assembled_for: &PartialQuery| {
@@ -328,9 +343,9 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         assembler.push(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
     };
-    let first = asking(KnownTries::default());
+    let first = asking(QuerierCachedTries::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(KnownTries::from_tries(trees.as_ref().unwrap().tries().cloned()));
+    let second = asking(QuerierCachedTries::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);
@@ -341,7 +356,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
 #[test]
 fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
     let as_before = |mut asked: PartialQuery| {
-        asked.filter_mut().unwrap().stacks = None;
+        asked.sample_filter_mut().unwrap().stacks = None;
         let mut sent = query::v1::PartialQuery::from(&asked);
         match sent.kind.as_mut().unwrap() {
             query::v1::partial_query::Kind::Tree(tree) => tree.whole = None,
@@ -353,8 +368,8 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
         read
     };
     let PartialQuery::FunctionSeries(series) = as_before(function_sums()) else { panic!("not function series") };
-    assert_eq!(series.last_point(), series.selection.range.start(), "there is one bucket");
-    let demand = Demand { whole: Some(whole_trees()), ..Demand::default() };
+    assert_eq!(series.last_point_time(), series.selection.range.start(), "there is one bucket");
+    let demand = TopKRequest { whole: Some(whole_trees()), ..TopKRequest::default() };
     let all = as_before(PartialQuery::TreeSet { selection: selection(), filter: filter(), demand });
     assert!(matches!(all, PartialQuery::Tree { .. }), "{all:?}");
 }

@@ -3,20 +3,20 @@
 use super::*;
 use crate::{Rights, generate_token};
 
-fn access(path: &str) -> Access {
+fn access(path: &str) -> RequiredAccess {
     match path {
-        "/open" => Access::Open,
-        "/any" => Access::AnyToken,
-        "/push" => Access::Needs(Right::Push),
-        "/query" => Access::Needs(Right::Query),
-        "/settings" => Access::Needs(Right::WriteSettings),
-        "/delete" => Access::Needs(Right::Delete),
-        _ => Access::Needs(Right::Admin),
+        "/open" => RequiredAccess::Open,
+        "/any" => RequiredAccess::AnyToken,
+        "/push" => RequiredAccess::Needs(Right::Push),
+        "/query" => RequiredAccess::Needs(Right::Query),
+        "/settings" => RequiredAccess::Needs(Right::WriteSettings),
+        "/delete" => RequiredAccess::Needs(Right::Delete),
+        _ => RequiredAccess::Needs(Right::Admin),
     }
 }
 
 /// Builds a guard with one new token for each `TENANTS RIGHTS` line, and returns it with the tokens.
-fn guard(lines: &[&str]) -> (Guard, Vec<String>) {
+fn guard(lines: &[&str]) -> (AccessGuard, Vec<String>) {
     let mut text = String::new();
     let mut tokens = Vec::new();
     for line in lines {
@@ -29,11 +29,11 @@ fn guard(lines: &[&str]) -> (Guard, Vec<String>) {
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
-    let tokens_file = Arc::new(Tokens::open(file.path()).unwrap());
-    (Guard::new(tokens_file, access, &Registry::new()), tokens)
+    let tokens_file = Arc::new(TokensFile::open(file.path()).unwrap());
+    (AccessGuard::new(tokens_file, access, &Registry::new()), tokens)
 }
 
-fn ask(guard: &Guard, tenancy: Tenancy, path: &str, token: Option<&str>, tenant: Option<&str>) -> String {
+fn ask(guard: &AccessGuard, tenancy: Tenancy, path: &str, token: Option<&str>, tenant: Option<&str>) -> String {
     let mut headers = HeaderMap::new();
     if let Some(token) = token {
         headers.insert(header::AUTHORIZATION, format!("Bearer {token}").parse().unwrap());

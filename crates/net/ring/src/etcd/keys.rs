@@ -7,7 +7,7 @@ use tracing::warn;
 use ulid::Ulid;
 
 use crate::member::{Member, MemberId};
-use crate::store::{Change, Revision, VersionedValue};
+use crate::store::{KeyChange, Revision, VersionedValue};
 
 /// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Keys {
     }
 
     /// Decodes a key with its value and revision; `None` means that the key was deleted. Unknown or invalid keys are logged and skipped.
-    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<Change> {
+    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<KeyChange> {
         let change = self.parse(key, value);
         if let Err(error) = &change {
             warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid key of the ring in etcd");
@@ -55,22 +55,22 @@ impl Keys {
         change.ok()
     }
 
-    fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<Change, String> {
+    fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<KeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
         let name = key.strip_prefix(&self.root).ok_or("the key does not start with ring.etcd.prefix")?;
         match name.split_once('/') {
-            None if name == "epoch" => Ok(Change::Epoch(stored(value, number)?)),
-            None if name == "origin" => Ok(Change::Origin(stored(value, ulid)?)),
+            None if name == "epoch" => Ok(KeyChange::Epoch(stored(value, number)?)),
+            None if name == "origin" => Ok(KeyChange::Origin(stored(value, ulid)?)),
             Some(("members", id)) => {
                 let id = MemberId::parse(id)?;
                 let member = stored(value, |bytes| Member::from_json(&id, bytes).map(Arc::new))?;
-                Ok(Change::Member(id, member))
+                Ok(KeyChange::Member(id, member))
             }
             Some(("alive", id)) => {
                 let alive = stored(value, |bytes| serde_json::from_slice(bytes).map_err(|error| error.to_string()))?;
-                Ok(Change::Alive(MemberId::parse(id)?, alive))
+                Ok(KeyChange::Alive(MemberId::parse(id)?, alive))
             }
-            Some(("forget", id)) => Ok(Change::Forget(MemberId::parse(id)?, value.is_some())),
+            Some(("forget", id)) => Ok(KeyChange::Forget(MemberId::parse(id)?, value.is_some())),
             _ => Err("this release of Flamelake does not recognise the name of the etcd key".to_owned()),
         }
     }
@@ -101,25 +101,25 @@ pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::fixtures::member;
-    use crate::member::{Alive, Role};
+    use crate::member::{LivenessRecord, Role};
 
     #[test]
     fn keys_and_values_read_back() {
         let keys = Keys::new("flame");
         let one = member("a.b-0", &[Role::Ingester]);
-        let alive = Alive { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
+        let alive = LivenessRecord { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
         let read = |key: String, value: &[u8]| keys.read(key.as_bytes(), Some((value, 9)));
         assert_eq!(keys.member(&one.id), "flame/v1/members/a.b-0");
         let stored = Some(VersionedValue { value: Arc::new(one.clone()), revision: 9 });
-        assert_eq!(read(keys.member(&one.id), &one.to_json()), Some(Change::Member(one.id.clone(), stored)));
+        assert_eq!(read(keys.member(&one.id), &one.to_json()), Some(KeyChange::Member(one.id.clone(), stored)));
         let stored = Some(VersionedValue { value: alive, revision: 9 });
-        assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(Change::Alive(one.id.clone(), stored)));
-        assert_eq!(read(keys.epoch(), b"17"), Some(Change::Epoch(Some(VersionedValue { value: 17, revision: 9 }))));
+        assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(KeyChange::Alive(one.id.clone(), stored)));
+        assert_eq!(read(keys.epoch(), b"17"), Some(KeyChange::Epoch(Some(VersionedValue { value: 17, revision: 9 }))));
         let origin = Ulid::from_parts(3, 4);
         let stored = Some(VersionedValue { value: origin, revision: 9 });
-        assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(Change::Origin(stored)));
-        assert_eq!(read(keys.forget(&one.id), b"{}"), Some(Change::Forget(one.id.clone(), true)));
-        assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(Change::Member(one.id, None)));
+        assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(KeyChange::Origin(stored)));
+        assert_eq!(read(keys.forget(&one.id), b"{}"), Some(KeyChange::Forget(one.id.clone(), true)));
+        assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(KeyChange::Member(one.id, None)));
     }
 
     #[test]

@@ -17,12 +17,12 @@ const LISTED_MAX: i64 = 10_000;
 
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
-pub struct EtcdNames {
+pub struct EtcdNameRegistry {
     store: EtcdStore,
     root: String,
 }
 
-impl EtcdNames {
+impl EtcdNameRegistry {
     /// Uses the same etcd as the ring, and does not connect yet. An error names the invalid configuration key.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, StoreError> {
         let prefix = &config.etcd.prefix;
@@ -33,7 +33,7 @@ impl EtcdNames {
     /// Claims `name` for `holder`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
-    pub async fn bind(&self, name: &str, holder: &str) -> Result<String, StoreError> {
+    pub async fn claim_name(&self, name: &str, holder: &str) -> Result<String, StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])

@@ -9,7 +9,7 @@ use crate::member::State as MemberState;
 use crate::ring::tests::{Cluster, instance};
 
 async fn send(ring: &RingHandle, request: Request<Body>) -> (u16, String) {
-    let response = routes(ring.clone()).oneshot(request).await.unwrap();
+    let response = ring_admin_routes(ring.clone()).oneshot(request).await.unwrap();
     let status = response.status().as_u16();
     let body = to_bytes(response.into_body(), 1 << 20).await.unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
@@ -32,7 +32,7 @@ async fn members_are_shown_and_forgotten() {
     evil.zone = "<script>".to_owned();
     let other = cluster.ring.join(evil, MemberState::Active).await.unwrap();
     let ring = cluster.ring.handle();
-    ring.until(|snapshot| snapshot.usable(Role::Ingester) == 2).await;
+    ring.wait_for_snapshot(|snapshot| snapshot.count_usable_members(Role::Ingester) == 2).await;
 
     let (status, page) = send(&ring, get_request("/ring")).await;
     assert_eq!(status, 200);
@@ -48,15 +48,15 @@ async fn members_are_shown_and_forgotten() {
     assert_eq!(send(&ring, forget_request("nobody")).await.0, 404);
     assert_eq!(send(&ring, forget_request("a%2Fb")).await.0, 400);
     assert_eq!(send(&ring, get_request("/ring/forget?id=b")).await.0, 405);
-    other.pause().await.unwrap();
-    ring.until(|snapshot| snapshot.usable(Role::Ingester) == 1).await;
+    other.pause_for_restart().await.unwrap();
+    ring.wait_for_snapshot(|snapshot| snapshot.count_usable_members(Role::Ingester) == 1).await;
     assert_eq!(send(&ring, forget_request("b")).await.0, 202);
-    ring.until(|snapshot| snapshot.members()[1].forget).await;
-    assert_eq!(ring.lost().len(), 1);
+    ring.wait_for_snapshot(|snapshot| snapshot.members()[1].forget).await;
+    assert_eq!(ring.lost_members().len(), 1);
     let (_, page) = send(&ring, get_request("/ring")).await;
     assert!(page.contains("to be forgotten") && page.contains("no, for"), "{page}");
     let on_disk = cluster.ring.join(instance("c", Some("file:///c")), MemberState::Active).await.unwrap();
-    on_disk.pause().await.unwrap();
+    on_disk.pause_for_restart().await.unwrap();
     let (status, text) = send(&ring, forget_request("c")).await;
     assert_eq!((status, text.contains("--forget c --accept-loss")), (409, true), "{text}");
     let (status, text) = send(&ring, forget_request("c&accept_loss=true")).await;

@@ -11,7 +11,7 @@ use super::*;
 use crate::error::StoreError;
 use crate::member::Role;
 use crate::memory::MemoryStore;
-use crate::store::{Guard, VersionedValue};
+use crate::store::{RevisionPrecondition, VersionedValue};
 
 /// One process's ring, with a store that further rings can share.
 pub(crate) struct Cluster {
@@ -19,8 +19,8 @@ pub(crate) struct Cluster {
     pub(crate) store: MemoryStore,
 }
 
-pub(crate) fn instance(id: &str, log_url: Option<&str>) -> Instance {
-    Instance {
+pub(crate) fn instance(id: &str, log_url: Option<&str>) -> MemberIdentity {
+    MemberIdentity {
         id: MemberId::parse(id).unwrap(),
         incarnation: Ulid::new(),
         roles: vec![Role::Ingester, Role::StoreGateway],
@@ -54,18 +54,18 @@ impl Cluster {
     }
 
     /// Waits for a matching snapshot, and panics after a timeout instead of hanging.
-    async fn until(&self, predicate: impl Fn(&Snapshot) -> bool) -> Arc<Snapshot> {
+    async fn until(&self, predicate: impl Fn(&RingSnapshot) -> bool) -> Arc<RingSnapshot> {
         let handle = self.ring.handle();
-        let waited = tokio::time::timeout(Duration::from_secs(20), handle.until(predicate)).await;
+        let waited = tokio::time::timeout(Duration::from_secs(20), handle.wait_for_snapshot(predicate)).await;
         waited.unwrap_or_else(|_| panic!("not so within 20 s: {:?}", self.ring.handle().snapshot()))
     }
 }
 
-fn ids(snapshot: &Snapshot) -> Vec<&str> {
+fn ids(snapshot: &RingSnapshot) -> Vec<&str> {
     snapshot.members().iter().map(|seen| seen.member.id.as_str()).collect()
 }
 
-fn healthy(snapshot: &Snapshot) -> usize {
+fn healthy(snapshot: &RingSnapshot) -> usize {
     snapshot.members().iter().filter(|seen| seen.healthy).count()
 }
 
@@ -76,13 +76,13 @@ async fn members_join_change_and_leave() {
     let a = cluster.ring.join(instance("a", None), State::Joining).await.unwrap();
     let b = other.join(instance("b", None), State::Active).await.unwrap();
     let two = cluster.until(|snapshot| healthy(snapshot) == 2).await;
-    assert_eq!((ids(&two), two.usable(Role::Ingester), two.epoch()), (vec!["a", "b"], 1, 2));
+    assert_eq!((ids(&two), two.count_usable_members(Role::Ingester), two.epoch()), (vec!["a", "b"], 1, 2));
     a.set_state(State::Active).await.unwrap();
-    cluster.until(|snapshot| snapshot.usable(Role::Ingester) == 2).await;
+    cluster.until(|snapshot| snapshot.count_usable_members(Role::Ingester) == 2).await;
     let since = b.set_read_only(true).await.unwrap();
     assert!(since.is_some() && b.set_read_only(true).await.unwrap() == since);
-    let one = cluster.until(|snapshot| snapshot.ingesters_for(crate::RingKey(1), 9).len() == 1).await;
-    assert_eq!((one.epoch(), one.usable(Role::StoreGateway)), (2, 2));
+    let one = cluster.until(|snapshot| snapshot.ingesters_for(crate::RingHash(1), 9).len() == 1).await;
+    assert_eq!((one.epoch(), one.count_usable_members(Role::StoreGateway)), (2, 2));
     b.set_state(State::Leaving).await.unwrap();
     b.leave().await.unwrap();
     let last = cluster.until(|snapshot| snapshot.members().len() == 1).await;
@@ -97,7 +97,7 @@ async fn a_restart_keeps_tokens_and_age() {
     let _other = cluster.ring.join(instance("b", None), State::Active).await.unwrap();
     let first = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
     let before = cluster.until(|snapshot| healthy(snapshot) == 2).await;
-    first.pause().await.unwrap();
+    first.pause_for_restart().await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
     let _again = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
     let after = cluster.until(|snapshot| healthy(snapshot) == 2).await;
@@ -114,7 +114,7 @@ async fn the_newest_start_supersedes_the_older() {
     let young = instance("a", None);
     let incarnation = young.incarnation;
     let new = cluster.another().await.join(young, State::Active).await.unwrap();
-    old.superseded().await;
+    old.wait_until_superseded().await;
     assert!(matches!(old.set_state(State::Leaving).await, Err(RingError::Superseded { .. })));
     // The superseded process must not remove its successor when it leaves.
     old.leave().await.unwrap();
@@ -160,19 +160,20 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
         let handle = handle.clone();
         let seen = std::sync::Arc::clone(&seen);
         tokio::spawn(async move {
-            let mut changed = handle.changed();
+            let mut changed = handle.subscribe_to_changes();
             while changed.changed().await.is_ok() {
                 seen.lock().unwrap().push(ids(&handle.snapshot()).contains(&"b"));
             }
         })
     };
     cluster.store.wipe();
-    let restored = |snapshot: &Snapshot| snapshot.epoch() > before.epoch() + 2 && ids(snapshot).contains(&"b");
+    let restored = |snapshot: &RingSnapshot| snapshot.epoch() > before.epoch() + 2 && ids(snapshot).contains(&"b");
     cluster.until(restored).await;
     wait_until_stored(&cluster.store, 2).await;
     // A newly opened ring also sees `b`, but not `c`, which had no log.
     let fresh = cluster.another().await.handle();
-    let told = tokio::time::timeout(Duration::from_secs(20), fresh.until(|snapshot| ids(snapshot).contains(&"b")));
+    let told =
+        tokio::time::timeout(Duration::from_secs(20), fresh.wait_for_snapshot(|snapshot| ids(snapshot).contains(&"b")));
     assert_eq!(ids(&told.await.unwrap()), ["a", "b", "front"]);
     watcher.abort();
     assert!(seen.lock().unwrap().iter().all(|there| *there), "it was missing for a moment");
@@ -217,7 +218,7 @@ async fn the_last_list_holds_while_the_store_is_away() {
     a.set_state(State::Leaving).await.unwrap();
     cluster.until(|snapshot| snapshot.members()[0].member.state == State::Leaving).await;
     cluster.store.compact();
-    cluster.store.cut_watches();
+    cluster.store.end_all_watches();
     a.set_state(State::Active).await.unwrap();
     cluster.until(|snapshot| snapshot.members()[0].member.state == State::Active).await;
 }
@@ -233,7 +234,7 @@ async fn many_join_at_once_with_different_tokens() {
     tokens.sort_unstable();
     tokens.dedup();
     assert_eq!(tokens.len(), 16 * 32);
-    assert!(snapshot.shares(Role::Ingester).iter().all(|(_, share)| *share < 1.25 / 16.0));
+    assert!(snapshot.ring_fraction_by_member(Role::Ingester).iter().all(|(_, share)| *share < 1.25 / 16.0));
     drop(members);
 }
 
@@ -244,17 +245,17 @@ async fn a_list_that_drops_most_is_held_back_for_the_grace() {
     let store = MemoryStore::new();
     let clock = FakeClock::default();
     let members = crate::fixtures::cluster(5, &[]);
-    let writes = |members: &[Member]| -> Vec<Write> { members.iter().cloned().map(Write::Member).collect() };
+    let writes = |members: &[Member]| -> Vec<KeyWrite> { members.iter().cloned().map(KeyWrite::Member).collect() };
     store.commit(Transaction { guards: Vec::new(), writes: writes(&members) }).await.unwrap();
-    let ring = ring_over(&store, clock.shared()).await;
+    let ring = ring_over(&store, clock.to_shared_clock()).await;
     assert_eq!(ring.handle().snapshot().members().len(), 5);
-    let gone: Vec<Write> = members[1..].iter().map(|member| Write::DropMember(member.id.clone())).collect();
+    let gone: Vec<KeyWrite> = members[1..].iter().map(|member| KeyWrite::DropMember(member.id.clone())).collect();
     store.commit(Transaction { guards: Vec::new(), writes: gone }).await.unwrap();
-    clock.until_sleepers(1).await;
+    clock.wait_for_pending_sleeps(1).await;
     assert_eq!(ring.handle().snapshot().members().len(), 5);
     clock.advance(config().drop_grace);
     let handle = ring.handle();
-    let after = handle.until(|snapshot| snapshot.members().len() == 1);
+    let after = handle.wait_for_snapshot(|snapshot| snapshot.members().len() == 1);
     tokio::time::timeout(Duration::from_secs(20), after).await.unwrap();
 }
 
@@ -262,21 +263,21 @@ async fn a_list_that_drops_most_is_held_back_for_the_grace() {
 async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told() {
     let store = MemoryStore::new();
     let clock = FakeClock::default();
-    let ring = ring_over(&store, clock.shared()).await;
+    let ring = ring_over(&store, clock.to_shared_clock()).await;
     let _me = ring.join(instance("me", None), State::Active).await.unwrap();
     let _you = ring.join(instance("you", None), State::Active).await.unwrap();
     let plain = ring.join(instance("plain", None), State::Active).await.unwrap();
     let logged = ring.join(instance("logged", Some("bucket")), State::Active).await.unwrap();
-    plain.pause().await.unwrap();
-    logged.pause().await.unwrap();
+    plain.pause_for_restart().await.unwrap();
+    logged.pause_for_restart().await.unwrap();
     let handle = ring.handle();
-    handle.until(|snapshot| healthy(snapshot) == 2).await;
-    assert!(handle.lost().is_empty());
+    handle.wait_for_snapshot(|snapshot| healthy(snapshot) == 2).await;
+    assert!(handle.lost_members().is_empty());
     clock.advance(config().forget_after);
-    tokio::time::timeout(Duration::from_secs(20), handle.until(|snapshot| snapshot.members().len() == 3))
+    tokio::time::timeout(Duration::from_secs(20), handle.wait_for_snapshot(|snapshot| snapshot.members().len() == 3))
         .await
         .unwrap();
-    let lost = handle.lost();
+    let lost = handle.lost_members();
     assert_eq!(lost.iter().map(|member| member.id.as_str()).collect::<Vec<_>>(), ["logged"]);
     assert!(handle.remove_recovered(&lost[0]).await.unwrap());
     assert!(!handle.remove_recovered(&lost[0]).await.unwrap());
@@ -286,7 +287,7 @@ async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told()
 async fn one_that_came_back_is_not_removed() {
     let cluster = Cluster::new().await;
     let first = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
-    first.pause().await.unwrap();
+    first.pause_for_restart().await.unwrap();
     let dead = cluster.until(|snapshot| snapshot.members().len() == 1).await.members()[0].member.clone();
     let _again = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
     assert!(!cluster.ring.handle().remove_recovered(&dead).await.unwrap());
@@ -299,11 +300,11 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     let [disk, bucket] = ["disk", "bucket"].map(|id| MemberId::parse(id).unwrap());
     let on_disk = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
     let shared = cluster.ring.join(instance("bucket", Some("bucket")), State::Active).await.unwrap();
-    let error = ring.forget(&disk, true).await.unwrap_err();
+    let error = ring.forget_dead_member(&disk, true).await.unwrap_err();
     assert!(error.to_string().contains("is still alive"), "{error}");
-    on_disk.pause().await.unwrap();
-    shared.pause().await.unwrap();
-    let error = ring.forget(&disk, false).await.unwrap_err();
+    on_disk.pause_for_restart().await.unwrap();
+    shared.pause_for_restart().await.unwrap();
+    let error = ring.forget_dead_member(&disk, false).await.unwrap_err();
     for part in [
         "its own disk (file:///x/log)",
         "`flamelake ring --forget disk --accept-loss`",
@@ -313,13 +314,13 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     }
     assert_eq!(error.code(), ErrorCode::FailedPrecondition);
     // A recoverable log is never abandoned, even if the operator accepts the loss.
-    assert_eq!(ring.forget(&bucket, true).await.unwrap(), ForgetOutcome::Marked);
+    assert_eq!(ring.forget_dead_member(&bucket, true).await.unwrap(), ForgetOutcome::Marked);
     assert_eq!(ring.shared.metrics.logs_given_up_total.get(), 0);
     let epoch = cluster.until(|snapshot| snapshot.members().len() == 2 && healthy(snapshot) == 0).await.epoch();
-    assert_eq!(ring.forget(&disk, true).await.unwrap(), ForgetOutcome::RemovedWithItsLog);
+    assert_eq!(ring.forget_dead_member(&disk, true).await.unwrap(), ForgetOutcome::RemovedWithItsLog);
     let after = cluster.until(|snapshot| ids(snapshot) == ["bucket"]).await;
     assert_eq!((after.epoch(), ring.shared.metrics.logs_given_up_total.get()), (epoch + 1, 1));
-    assert!(matches!(ring.forget(&disk, true).await, Err(RingError::NotFound(_))));
+    assert!(matches!(ring.forget_dead_member(&disk, true).await, Err(RingError::NotFound(_))));
     // The process can join again as a new member.
     let _again = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
@@ -337,8 +338,8 @@ async fn keys_that_cannot_be_are_refused() {
 async fn guards_are_all_or_nothing() {
     let store = MemoryStore::new();
     let epoch = |revision, value| Transaction {
-        guards: vec![Guard::Epoch(revision)],
-        writes: vec![Write::Epoch(value), Write::Forget(MemberId::parse("x").unwrap())],
+        guards: vec![RevisionPrecondition::Epoch(revision)],
+        writes: vec![KeyWrite::Epoch(value), KeyWrite::Forget(MemberId::parse("x").unwrap())],
     };
     assert!(store.commit(epoch(0, 5)).await.unwrap());
     assert!(!store.commit(epoch(0, 6)).await.unwrap());
@@ -350,23 +351,23 @@ async fn guards_are_all_or_nothing() {
 async fn a_snapshot_is_complete_only_while_the_lease_is_alive() {
     let store = MemoryStore::new();
     let clock = FakeClock::default();
-    let ring = ring_over(&store, clock.shared()).await;
+    let ring = ring_over(&store, clock.to_shared_clock()).await;
     let handle = ring.handle();
-    assert!(handle.complete_snapshot().is_none(), "nobody waits for a process that has not joined");
+    assert!(handle.snapshot_if_complete().is_none(), "nobody waits for a process that has not joined");
     let _membership = ring.join(instance("a", None), State::Active).await.unwrap();
-    handle.until(|snapshot| healthy(snapshot) == 1).await;
-    assert!(handle.complete_snapshot().is_some());
+    handle.wait_for_snapshot(|snapshot| healthy(snapshot) == 1).await;
+    assert!(handle.snapshot_if_complete().is_some());
     store.set_down(true);
     clock.advance(config().lease_ttl);
-    assert!(handle.complete_snapshot().is_none());
+    assert!(handle.snapshot_if_complete().is_none());
     store.set_down(false);
     for _ in 0..10 {
         clock.advance(config().lease_ttl / 4);
         // With paused time, this returns once all other tasks are idle.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(handle.complete_snapshot().is_some());
+    assert!(handle.snapshot_if_complete().is_some());
     // After a machine was suspended, only its wall clock shows the elapsed time.
-    clock.jump_to_unix_nanos(clock.shared().unix_nanos() + 60_000_000_000);
-    assert!(handle.complete_snapshot().is_none());
+    clock.jump_to_unix_nanos(clock.to_shared_clock().unix_nanos() + 60_000_000_000);
+    assert!(handle.snapshot_if_complete().is_none());
 }

@@ -10,7 +10,7 @@ use crate::member::{Member, Role};
 
 fn join(members: &mut Vec<Member>, name: &str, count: usize) {
     let others: Vec<&Member> = members.iter().collect();
-    let tokens = choose_tokens(name, &[], count, &others);
+    let tokens = choose_ring_tokens(name, &[], count, &others);
     assert_eq!(tokens.len(), count);
     members.push(Member { tokens, ..member(name, &[Role::Ingester]) });
 }
@@ -78,14 +78,14 @@ fn tokens_are_kept_trimmed_and_filled_up() {
     let members = cluster(4, 128);
     let (last, others) = members.split_last().unwrap();
     let others: Vec<&Member> = others.iter().collect();
-    let again = |count| choose_tokens("ingester-3", &last.tokens, count, &others);
+    let again = |count| choose_ring_tokens("ingester-3", &last.tokens, count, &others);
     assert_eq!(again(128), last.tokens);
     let fewer = again(64);
     let more = again(256);
     assert_eq!((fewer.len(), more.len()), (64, 256));
     assert!(fewer.iter().all(|token| last.tokens.contains(token)));
     assert!(last.tokens.iter().all(|token| more.contains(token)));
-    let alone = choose_tokens("a", &[], 4, &[]);
+    let alone = choose_ring_tokens("a", &[], 4, &[]);
     assert!(alone.windows(2).all(|pair| pair[1] - pair[0] == 1 << 30), "{alone:?}");
 }
 
@@ -93,7 +93,7 @@ fn tokens_are_kept_trimmed_and_filled_up() {
 fn a_full_circle_is_no_endless_loop() {
     let one = |tokens| Member { tokens, ..member("a", &[Role::Ingester]) };
     let full = one((0..2000).collect());
-    let tokens = choose_tokens("b", &[], 128, &[&full]);
+    let tokens = choose_ring_tokens("b", &[], 128, &[&full]);
     assert!(tokens.iter().all(|token| !full.tokens.contains(token)) && !tokens.is_empty());
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
-use flamelake_auth::{Access, Right};
+use flamelake_auth::{RequiredAccess, Right};
 use http::{HeaderValue, Method, Request, Response};
 use tracing::info;
 
@@ -29,13 +29,13 @@ pub(super) struct Change {
 impl Change {
     /// Returns `None` for reads, for pushes, and for paths without a route.
     pub(super) fn from_request(
-        required: Access,
+        required: RequiredAccess,
         request: &Request<Body>,
         token: Option<&str>,
         tenants: Option<&HeaderValue>,
     ) -> Option<Self> {
         let changes = (is_for_admins(required)
-            || matches!(required, Access::Needs(Right::WriteSettings | Right::Delete)))
+            || matches!(required, RequiredAccess::Needs(Right::WriteSettings | Right::Delete)))
             && !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
             && !is_reading(request.uri().path());
         changes.then(|| Self::describe(request, token, tenants))?
@@ -43,7 +43,7 @@ impl Change {
 
     /// Describes a refused request for the audit log. Refused reads are included if they require the permission `admin`. The tenant header
     /// is omitted, because the client could have put a secret access token into it by mistake.
-    pub(super) fn from_refused(required: Access, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
+    pub(super) fn from_refused(required: RequiredAccess, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
         let attempt = match is_for_admins(required) {
             true => Self::describe(request, token, None),
             false => Self::from_request(required, request, token, None),
@@ -73,8 +73,8 @@ impl Change {
     }
 }
 
-fn is_for_admins(required: Access) -> bool {
-    matches!(required, Access::Operator | Access::TenantAdmin | Access::Needs(Right::Admin))
+fn is_for_admins(required: RequiredAccess) -> bool {
+    matches!(required, RequiredAccess::Operator | RequiredAccess::TenantAdmin | RequiredAccess::Needs(Right::Admin))
 }
 
 /// Recognises read-only RPC methods by their name, because they are called with POST too.

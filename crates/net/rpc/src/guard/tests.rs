@@ -1,18 +1,18 @@
 //! Tests of the responses to refused requests, and of who may operate a server that requires no tokens.
 
-use flamelake_auth::{Access, Operators, Right, VisibleTenants};
+use flamelake_auth::{OperatorPolicy, RequiredAccess, Right, VisibleTenants};
 use prometheus::Registry;
 
 use super::*;
 
-fn access(path: &str) -> Access {
+fn access(path: &str) -> RequiredAccess {
     match path {
-        "/open" => Access::Open,
-        "/push" => Access::Needs(Right::Push),
-        "/query" => Access::Needs(Right::Query),
-        "/settings" => Access::Needs(Right::WriteSettings),
-        "/delete" => Access::Needs(Right::Delete),
-        _ => Access::Needs(Right::Admin),
+        "/open" => RequiredAccess::Open,
+        "/push" => RequiredAccess::Needs(Right::Push),
+        "/query" => RequiredAccess::Needs(Right::Query),
+        "/settings" => RequiredAccess::Needs(Right::WriteSettings),
+        "/delete" => RequiredAccess::Needs(Right::Delete),
+        _ => RequiredAccess::Needs(Right::Admin),
     }
 }
 
@@ -33,7 +33,7 @@ fn a_script_is_not_answered_by_the_window_of_the_browser() {
 
 /// Sends a request from `address` to a port without tokens. Returns the status, and whether all tenants are visible.
 async fn without_tokens(
-    guard: &Guard,
+    guard: &AccessGuard,
     address: &str,
     method: Method,
     path: &str,
@@ -49,7 +49,8 @@ async fn without_tokens(
     };
     let routes = ["/open", "/push", "/query", "/settings", "/delete", "/admin"].into_iter();
     let routes = routes.fold(axum::Router::new(), |routes, path| routes.route(path, any(show)));
-    let layer = async |State(guard): State<Guard>, request, next| check(&guard, Tenancy::Single, request, next).await;
+    let layer =
+        async |State(guard): State<AccessGuard>, request, next| check(&guard, Tenancy::Single, request, next).await;
     let routes = routes.layer(axum::middleware::from_fn_with_state(guard.clone(), layer));
     let mut request =
         Request::builder().method(method).uri(path).extension(Caller { address: address.parse().unwrap() });
@@ -64,9 +65,9 @@ async fn without_tokens(
 
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
-    let guard = |operators| Guard::without_tokens(operators, access, &Registry::new());
-    let local = guard(Operators::Local);
-    let open = guard(Operators::Everybody);
+    let guard = |operators| AccessGuard::without_tokens(operators, access, &Registry::new());
+    let local = guard(OperatorPolicy::Local);
+    let open = guard(OperatorPolicy::Everybody);
     let here = "127.0.0.1:5";
     let there = "192.0.2.1:5";
     for path in ["/open", "/push", "/query", "/settings"] {

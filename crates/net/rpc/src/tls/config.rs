@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use flamelake_config::Word;
+use flamelake_config::KeywordValue;
 
 use super::files::TlsError;
 
@@ -18,7 +18,7 @@ flamelake_config::section! {
         /// PEM file with the CA certificates of clients.
         "server.http-tls-client-ca" | "server.http-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required.
-        "server.http-tls-client-auth" => pub client_auth: Word = "none".into(),
+        "server.http-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
         /// Path below which a reverse proxy serves this server, for example `/profiles`, if the proxy passes the path on unchanged. The
         /// public and the admin port then serve every route with and without this prefix. Not needed if the proxy removes the prefix.
         "server.path-prefix" => pub path_prefix: String = String::new(),
@@ -36,7 +36,7 @@ flamelake_config::section! {
         "server.grpc-tls-client-ca" | "server.grpc-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required. With `require`,
         /// only processes whose `rpc.tls-cert-path` was signed by these CAs can connect.
-        "server.grpc-tls-client-auth" => pub client_auth: Word = "none".into(),
+        "server.grpc-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
     }
 }
 
@@ -50,7 +50,7 @@ flamelake_config::section! {
         /// PEM file with the CA certificates of clients.
         "server.admin-tls-client-ca" | "server.admin-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required.
-        "server.admin-tls-client-auth" => pub client_auth: Word = "none".into(),
+        "server.admin-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
     }
 }
 
@@ -119,7 +119,7 @@ impl ListenTlsFiles {
     fn from_keys(
         prefix: &'static str,
         [cert, key, client_ca]: [&String; 3],
-        client_auth: &Word,
+        client_auth: &KeywordValue,
     ) -> Result<Option<Self>, TlsError> {
         let wrong = |problem: &str| Err(TlsError::Config { problem: format!("{prefix}-{problem}") });
         let client_auth = match client_auth.as_str() {

@@ -15,7 +15,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::config::{ClientAuth, ListenTlsFiles};
 use super::files::{Pem, Reloadable, TlsError, provider};
-use super::validity::{CertificateUse, Validity};
+use super::validity::{CertificateKind, CertificateValidity};
 
 /// The timeout for a whole handshake, including the wait for a free slot.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,12 +50,13 @@ impl ListenTls {
     }
 
     /// Returns the validity periods of the certificates in use.
-    pub fn validity(&self) -> Vec<(CertificateUse, Validity)> {
+    pub fn validity(&self) -> Vec<(CertificateKind, CertificateValidity)> {
         let files = self.current.files();
         let [certificate, _key, authorities @ ..] = &files[..] else { return Vec::new() };
-        let used = std::iter::once((CertificateUse::Own, certificate));
-        let used = used.chain(authorities.iter().map(|file| (CertificateUse::Authorities, file)));
-        used.filter_map(|(used_as, file)| Some((used_as, Validity::from_pem(file, used_as).ok()??))).collect()
+        let used = std::iter::once((CertificateKind::Own, certificate));
+        let used = used.chain(authorities.iter().map(|file| (CertificateKind::Authorities, file)));
+        used.filter_map(|(used_as, file)| Some((used_as, CertificateValidity::from_pem(file, used_as).ok()??)))
+            .collect()
     }
 
     /// Performs the handshake and returns the encrypted connection.

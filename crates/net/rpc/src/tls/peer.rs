@@ -14,7 +14,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::config::PeerTlsConfig;
 use super::files::{Pem, Reloadable, TlsError, provider};
-use super::validity::{CertificateUse, Validity};
+use super::validity::{CertificateKind, CertificateValidity};
 
 /// The CAs that this process trusts, and the certificate that it presents to other processes.
 pub struct PeerTls {
@@ -58,13 +58,14 @@ impl PeerTls {
     }
 
     /// Returns the validity periods of the certificates in use, except for the machine's own CA certificates.
-    pub fn validity(&self) -> Vec<(CertificateUse, Validity)> {
+    pub fn validity(&self) -> Vec<(CertificateKind, CertificateValidity)> {
         let files = self.current.files();
         let (authorities, own) = files.split_at(usize::from(self.files.authorities.is_some()));
-        let used = authorities.iter().map(|file| (CertificateUse::Authorities, file));
+        let used = authorities.iter().map(|file| (CertificateKind::Authorities, file));
         // `own` holds the certificate and then the key, which has no validity period.
-        let used = used.chain(own.first().map(|file| (CertificateUse::Own, file)));
-        used.filter_map(|(used_as, file)| Some((used_as, Validity::from_pem(file, used_as).ok()??))).collect()
+        let used = used.chain(own.first().map(|file| (CertificateKind::Own, file)));
+        used.filter_map(|(used_as, file)| Some((used_as, CertificateValidity::from_pem(file, used_as).ok()??)))
+            .collect()
     }
 
     /// Opens a TLS connection. A failed handshake is reported as `ConnectionRefused`, which tells callers that no request was sent.

@@ -9,7 +9,7 @@ use super::files::{Pem, TlsError};
 
 /// The purpose of a certificate file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum CertificateUse {
+pub enum CertificateKind {
     /// The certificate chain that this process presents when it accepts or opens a connection. The file expires when its first certificate
     /// expires.
     Own,
@@ -19,32 +19,32 @@ pub enum CertificateUse {
 
 /// The validity period of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Validity {
+pub struct CertificateValidity {
     /// The start, in Unix seconds.
     pub from: i64,
     /// The expiry, in Unix seconds.
     pub until: i64,
 }
 
-impl Validity {
+impl CertificateValidity {
     /// Reads the validity of a PEM file's certificates. Returns `None` if their times cannot be parsed.
-    pub fn from_file(path: &std::path::Path, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
+    pub fn from_file(path: &std::path::Path, used_as: CertificateKind) -> Result<Option<Self>, TlsError> {
         Self::from_pem(&Pem::read(path)?, used_as)
     }
 
-    pub(super) fn from_pem(pem: &Pem, used_as: CertificateUse) -> Result<Option<Self>, TlsError> {
+    pub(super) fn from_pem(pem: &Pem, used_as: CertificateKind) -> Result<Option<Self>, TlsError> {
         let certificates = pem.certificates()?;
         let all = certificates.iter().filter_map(|certificate| parse_der(certificate));
         Ok(match used_as {
-            CertificateUse::Own => all.min_by_key(|validity| validity.until),
-            CertificateUse::Authorities => all.max_by_key(|validity| validity.until),
+            CertificateKind::Own => all.min_by_key(|validity| validity.until),
+            CertificateKind::Authorities => all.max_by_key(|validity| validity.until),
         })
     }
 }
 
 /// A certificate is a sequence whose first element is a sequence of version, serial number, algorithm, issuer and validity (RFC 5280,
 /// section 4.1).
-fn parse_der(certificate: &[u8]) -> Option<Validity> {
+fn parse_der(certificate: &[u8]) -> Option<CertificateValidity> {
     let certificate = elements(certificate).next()?;
     let to_be_signed = elements(certificate.data()).next()?;
     // Certificates of version 1 omit the version.
@@ -53,7 +53,7 @@ fn parse_der(certificate: &[u8]) -> Option<Validity> {
     let mut times = elements(validity.data());
     let from = unix_seconds(&times.next()?)?;
     let until = unix_seconds(&times.next()?)?;
-    Some(Validity { from, until })
+    Some(CertificateValidity { from, until })
 }
 
 /// Iterates over consecutive DER elements, up to the first malformed one.
@@ -80,7 +80,7 @@ fn unix_seconds(element: &Tlv<'_>) -> Option<i64> {
 mod tests {
     use std::process::Command;
 
-    use flamelake_testkit::certificates::Authority;
+    use flamelake_testkit::certificates::TestCertificateAuthority;
     use proptest::prelude::*;
 
     use super::*;
@@ -119,18 +119,18 @@ mod tests {
 
     #[test]
     fn real_certificates_hold_as_long_as_openssl_says() {
-        let Some(authority) = Authority::new("real_certificates_hold") else { return };
-        let own = authority.issue("own");
+        let Some(authority) = TestCertificateAuthority::new("real_certificates_hold") else { return };
+        let own = authority.issue_certificate("own");
         for (file, used_as) in
-            [(own.certificate, CertificateUse::Own), (authority.certificate(), CertificateUse::Authorities)]
+            [(own.certificate, CertificateKind::Own), (authority.certificate_path(), CertificateKind::Authorities)]
         {
-            let validity = Validity::from_file(&file, used_as).unwrap().unwrap();
+            let validity = CertificateValidity::from_file(&file, used_as).unwrap().unwrap();
             assert_eq!(
                 (validity.from, validity.until),
                 (openssl_date(&file, "-startdate"), openssl_date(&file, "-enddate"))
             );
         }
-        assert!(Validity::from_file(&own.key, CertificateUse::Own).is_err(), "a key is no certificate");
+        assert!(CertificateValidity::from_file(&own.key, CertificateKind::Own).is_err(), "a key is no certificate");
     }
 
     proptest! {

@@ -165,7 +165,7 @@ async fn health_is_checked_and_watched() {
     assert_eq!(client.check(process()).await.unwrap().into_inner().status, 2);
     let mut watch = client.watch(process()).await.unwrap().into_inner();
     assert_eq!(watch.message().await.unwrap().unwrap().status, 2);
-    server.health.set("", true);
+    server.health.set_serving("", true);
     assert_eq!(watch.message().await.unwrap().unwrap().status, 1);
     assert_eq!(client.check(process()).await.unwrap().into_inner().status, 1);
     let unknown = client.check(HealthCheckRequest { service: "x".to_owned() }).await.unwrap_err();

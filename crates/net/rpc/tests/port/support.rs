@@ -12,7 +12,8 @@ use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::tls::ListenTls;
 use flamelake_rpc::{
-    App, Health, HttpError, Idempotent, Reply, RequestContext, RpcRouter, Server, ServerConfig, ServerMetrics, Tenancy,
+    HttpError, Idempotent, PortRoutes, Reply, RequestContext, RpcRouter, Server, ServerConfig, ServerMetrics,
+    ServiceHealth, Tenancy,
 };
 use flamelake_runtime::clock::SystemClock;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Version};
@@ -51,7 +52,7 @@ pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
 fn echo_service() -> RpcRouter {
     let echo = |_: RequestContext, request: Echo| ready(Ok::<_, StatusError>(request));
     RpcRouter::new()
-        .known_methods([(NOT_BUILT, true), (ECHO, true)])
+        .declare_known_methods([(NOT_BUILT, true), (ECHO, true)])
         .unary(ECHO, Idempotent::Yes, echo)
         .body_limit(ECHO, 64 << 20)
         .unary(WRITE, Idempotent::No, echo)
@@ -99,7 +100,7 @@ fn plain_routes() -> Router {
 /// A running server. It stops when dropped.
 pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
-    pub(crate) health: Health,
+    pub(crate) health: ServiceHealth,
     pub(crate) shutdown: CancellationToken,
     pub(crate) registry: Registry,
     pub(crate) running: JoinHandle<()>,
@@ -127,9 +128,13 @@ impl TestServer {
     async fn start_as(tenancy: Tenancy, config: ServerConfig, tls: Option<Arc<ListenTls>>) -> Self {
         let registry = Registry::new();
         let metrics = ServerMetrics::register(&registry, SystemClock::shared());
-        let health = Health::new();
-        let app = App::new().rpc(echo_service()).plain(plain_routes()).health(&health);
-        let app = app.reflection(tonic_health::pb::FILE_DESCRIPTOR_SET).build(&config, tenancy, &metrics).unwrap();
+        let health = ServiceHealth::new();
+        let app = PortRoutes::new()
+            .with_rpc_methods(echo_service())
+            .with_http_routes(plain_routes())
+            .with_health_service(&health);
+        let app =
+            app.with_grpc_reflection(tonic_health::pb::FILE_DESCRIPTOR_SET).build(&config, tenancy, &metrics).unwrap();
         let server = Server::bind("127.0.0.1:0", config, metrics).await.unwrap().with_tls(tls);
         let address = server.local_addr();
         let shutdown = CancellationToken::new();

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_config::{Section as _, Values};
+use flamelake_config::{ConfiguredValues, Section as _};
 use flamelake_rpc::Tenancy;
-use flamelake_rpc::peer::{PeerConfig, Peers};
+use flamelake_rpc::peer::{PeerChannels, PeerConfig};
 use flamelake_rpc::tls::{HttpTlsConfig, ListenTls, ListenTlsFiles, PeerTls, PeerTlsConfig};
-use flamelake_testkit::certificates::{Authority, CertificateFiles};
+use flamelake_testkit::certificates::{CertificateFiles, TestCertificateAuthority};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,11 +26,11 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-fn listen(own: &CertificateFiles, client_ca: Option<&Authority>, client_auth: &str) -> Arc<ListenTls> {
+fn listen(own: &CertificateFiles, client_ca: Option<&TestCertificateAuthority>, client_auth: &str) -> Arc<ListenTls> {
     let config = HttpTlsConfig {
         cert_path: text(&own.certificate),
         key_path: text(&own.key),
-        client_ca: client_ca.map(|authority| text(&authority.certificate())).unwrap_or_default(),
+        client_ca: client_ca.map(|authority| text(&authority.certificate_path())).unwrap_or_default(),
         client_auth: client_auth.into(),
         ..HttpTlsConfig::default()
     };
@@ -39,12 +39,12 @@ fn listen(own: &CertificateFiles, client_ca: Option<&Authority>, client_auth: &s
 
 async fn connect(
     to: SocketAddr,
-    trusted: &Authority,
+    trusted: &TestCertificateAuthority,
     own: Option<&CertificateFiles>,
     protocol: &str,
 ) -> io::Result<TlsStream<TcpStream>> {
     let mut roots = rustls::RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(trusted.certificate()).unwrap()).unwrap();
+    roots.add(CertificateDer::from_pem_file(trusted.certificate_path()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let builder = builder.with_root_certificates(roots);
@@ -68,14 +68,19 @@ async fn ask(mut stream: TlsStream<TcpStream>) -> io::Result<String> {
     Ok(answer)
 }
 
-async fn get(to: SocketAddr, trusted: &Authority, own: Option<&CertificateFiles>) -> io::Result<String> {
+async fn get(to: SocketAddr, trusted: &TestCertificateAuthority, own: Option<&CertificateFiles>) -> io::Result<String> {
     ask(connect(to, trusted, own, "http/1.1").await?).await
 }
 
 #[tokio::test]
 async fn https_and_http2_are_offered_and_wrong_authorities_refused() {
-    let (Some(authority), Some(other)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
-    let server = TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue("port"), None, "none")).await;
+    let (Some(authority), Some(other)) =
+        (TestCertificateAuthority::new("tls port"), TestCertificateAuthority::new("tls port"))
+    else {
+        return;
+    };
+    let server =
+        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
     assert!(get(server.address, &authority, None).await.unwrap().ends_with("fine"));
     let stream = connect(server.address, &authority, None, "h2").await.unwrap();
     assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
@@ -88,10 +93,14 @@ async fn https_and_http2_are_offered_and_wrong_authorities_refused() {
 
 #[tokio::test]
 async fn certificates_of_clients_are_asked_for_as_configured() {
-    let (Some(authority), Some(other)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
-    let own = authority.issue("port");
-    let good = authority.issue("good");
-    let bad = other.issue("bad");
+    let (Some(authority), Some(other)) =
+        (TestCertificateAuthority::new("tls port"), TestCertificateAuthority::new("tls port"))
+    else {
+        return;
+    };
+    let own = authority.issue_certificate("port");
+    let good = authority.issue_certificate("good");
+    let bad = other.issue_certificate("bad");
     for (mode, without) in [("request", true), ("require", false)] {
         let server = TestServer::start_with_tls(Tenancy::Single, listen(&own, Some(&authority), mode)).await;
         let comes_in =
@@ -104,8 +113,9 @@ async fn certificates_of_clients_are_asked_for_as_configured() {
 
 #[tokio::test]
 async fn plain_text_is_answered_and_noise_closed() {
-    let Some(authority) = Authority::new("tls port") else { return };
-    let server = TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue("port"), None, "none")).await;
+    let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
+    let server =
+        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
     for (sent, expected) in [
         (&b"GET /plain HTTP/1.1\r\nHost: x\r\n\r\n"[..], "HTTP/1.1 400"),
         (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "HTTP/1.1 400"),
@@ -123,8 +133,9 @@ async fn plain_text_is_answered_and_noise_closed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_handshake_that_is_never_done_is_cut_off() {
-    let Some(authority) = Authority::new("tls port") else { return };
-    let server = TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue("port"), None, "none")).await;
+    let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
+    let server =
+        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
     for sent in [&b""[..], b"\x16\x03\x01"] {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(sent).await.unwrap();
@@ -136,8 +147,12 @@ async fn a_handshake_that_is_never_done_is_cut_off() {
 
 #[tokio::test]
 async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
-    let (Some(first), Some(second)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
-    let own = first.issue("port");
+    let (Some(first), Some(second)) =
+        (TestCertificateAuthority::new("tls port"), TestCertificateAuthority::new("tls port"))
+    else {
+        return;
+    };
+    let own = first.issue_certificate("port");
     let tls = listen(&own, None, "none");
     let server = TestServer::start_with_tls(Tenancy::Single, Arc::clone(&tls)).await;
     let early = connect(server.address, &first, None, "http/1.1").await.unwrap();
@@ -145,7 +160,7 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
 
     std::fs::write(&own.certificate, "no certificate").unwrap();
     assert!(tls.reload().unwrap_err().to_string().contains("contains no certificate"));
-    let new = second.issue("port");
+    let new = second.issue_certificate("port");
     std::fs::copy(&new.certificate, &own.certificate).unwrap();
     assert!(tls.reload().unwrap_err().to_string().contains("cannot be used for TLS"), "the key is still the old one");
     assert!(get(server.address, &first, None).await.is_ok());
@@ -159,23 +174,27 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
 
 #[tokio::test]
 async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
-    let (Some(authority), Some(other)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
-    let tls = listen(&authority.issue("port"), Some(&authority), "require");
+    let (Some(authority), Some(other)) =
+        (TestCertificateAuthority::new("tls port"), TestCertificateAuthority::new("tls port"))
+    else {
+        return;
+    };
+    let tls = listen(&authority.issue_certificate("port"), Some(&authority), "require");
     let server = TestServer::start_with_tls(Tenancy::Single, tls).await;
-    let files = |trusted: &Authority, own: &CertificateFiles| PeerTlsConfig {
-        ca_path: text(&trusted.certificate()),
+    let files = |trusted: &TestCertificateAuthority, own: &CertificateFiles| PeerTlsConfig {
+        ca_path: text(&trusted.certificate_path()),
         cert_path: text(&own.certificate),
         key_path: text(&own.key),
         ..PeerTlsConfig::default()
     };
     let check = async |config: PeerTlsConfig| {
         let tls = PeerTls::open(&config).unwrap().map(Arc::new);
-        let peers = Peers::new(PeerConfig::default()).with_tls(tls);
+        let peers = PeerChannels::new(PeerConfig::default()).with_tls(tls);
         let channel = peers.channel(&server.address.to_string()).unwrap();
         HealthClient::new(channel).check(HealthCheckRequest::default()).await.map(drop)
     };
-    let good = authority.issue("good");
-    let bad = other.issue("bad");
+    let good = authority.issue_certificate("good");
+    let bad = other.issue_certificate("bad");
     check(files(&authority, &good)).await.unwrap();
     check(PeerTlsConfig { server_name: "localhost".to_owned(), ..files(&authority, &good) }).await.unwrap();
     // The server does not trust this client certificate.
@@ -186,5 +205,9 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
     {
         assert!(flamelake_rpc::peer::was_never_sent(&check(config).await.unwrap_err()));
     }
-    assert!(PeerTls::open(&PeerTlsConfig::load(&mut Values::new(PeerTlsConfig::keys())).unwrap()).unwrap().is_none());
+    assert!(
+        PeerTls::open(&PeerTlsConfig::load(&mut ConfiguredValues::new(PeerTlsConfig::keys())).unwrap())
+            .unwrap()
+            .is_none()
+    );
 }

@@ -1,6 +1,6 @@
 //! Sets the fence of a delete: the position in each write-ahead log up to which the delete applies.
 
-use flamelake_catalog::delete_objects::Fence;
+use flamelake_catalog::delete_objects::DeleteCutoff;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 
@@ -11,7 +11,7 @@ use crate::error::DeleteError;
 impl Compactor {
     /// Returns the delete's fence (the log positions up to which it applies). If the fence is not stored yet, makes every ingester flush
     /// and then stores it.
-    pub(super) async fn fence(&self, tenant: &TenantId, folder: &DeleteFolder) -> Result<Fence, DeleteError> {
+    pub(super) async fn fence(&self, tenant: &TenantId, folder: &DeleteFolder) -> Result<DeleteCutoff, DeleteError> {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
@@ -25,6 +25,6 @@ impl Compactor {
         // Rebuild the catalog first. If it lacked some stored blocks, the fence (the log positions up to which the delete applies) would
         // miss their rows.
         let (_, state) = self.deps.catalog.rebuild(tenant).await?;
-        folder.put_or_get(&Fence::new(self.now_ms(), state.version, state.log_ends())).await
+        folder.put_or_get(&DeleteCutoff::new(self.now_ms(), state.version, state.last_flushed_segments())).await
     }
 }

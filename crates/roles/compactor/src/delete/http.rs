@@ -40,7 +40,7 @@ pub fn delete_routes(compactor: Arc<Compactor>, tenancy: Tenancy) -> Router {
 
 impl Deletes {
     fn tenant(&self, headers: &HeaderMap) -> Result<TenantId, StatusError> {
-        Ok(self.tenancy.tenants(headers)?.single()?.clone())
+        Ok(self.tenancy.tenants(headers)?.single_for_write()?.clone())
     }
 }
 
@@ -80,7 +80,7 @@ async fn show(
     let id = Ulid::from_string(&id).map_err(|_| {
         StatusError::invalid_argument("invalid delete id: GET /api/v1/delete lists the existing deletes")
     })?;
-    match deletes.compactor.show_delete(&tenant, id).await.map_err(to_client_error)? {
+    match deletes.compactor.delete_status(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
         None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete with id {id} exists"))),
     }

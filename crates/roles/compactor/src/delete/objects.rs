@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
-    self, EMPTIED, EmptiedBlock, FORMAT, Fence, REMOVED, Request, UNDONE, UndoRecord, decode,
+    self, DELETE_FORMAT_VERSION, DeleteCutoff, DeleteUndoRecord, EMPTIED_FILE_PREFIX, EmptiedBlock,
+    REMOVED_FILE_PREFIX, StoredDeleteRequest, UNDONE_FILE, verify_and_decode,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
@@ -51,31 +52,36 @@ pub(super) struct RemovedRows {
     pub(super) bytes: u64,
 }
 
-impl DeleteObject for Request {
-    const NAME: &'static str = delete_objects::REQUEST;
+impl DeleteObject for StoredDeleteRequest {
+    const NAME: &'static str = delete_objects::REQUEST_FILE;
 }
 
-impl DeleteObject for Fence {
-    const NAME: &'static str = delete_objects::FENCE;
+impl DeleteObject for DeleteCutoff {
+    const NAME: &'static str = delete_objects::FENCE_FILE;
 }
 
 impl DeleteObject for Rewritten {
-    const NAME: &'static str = delete_objects::REWRITTEN;
+    const NAME: &'static str = delete_objects::REWRITTEN_FILE;
 }
 
 impl DeleteObject for Receipt {
-    const NAME: &'static str = delete_objects::RECEIPT;
+    const NAME: &'static str = delete_objects::RECEIPT_FILE;
 }
 
 impl Rewritten {
     pub(super) fn new(at_ms: i64, version: u64, waiting: BTreeSet<Ulid>, remaining: Option<Remaining>) -> Self {
-        Self { format: FORMAT, at_ms, version, waiting, knows_remaining: true, remaining }
+        Self { format: DELETE_FORMAT_VERSION, at_ms, version, waiting, knows_remaining: true, remaining }
     }
 
-    pub(super) fn to_receipt(&self, request: &Request, done_at_ms: i64, removed: &[RemovedRows]) -> Receipt {
+    pub(super) fn to_receipt(
+        &self,
+        request: &StoredDeleteRequest,
+        done_at_ms: i64,
+        removed: &[RemovedRows],
+    ) -> Receipt {
         let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
         Receipt {
-            format: FORMAT,
+            format: DELETE_FORMAT_VERSION,
             id: request.id,
             requested_at_ms: request.at_ms,
             rewritten_at_ms: self.at_ms,
@@ -91,7 +97,7 @@ impl Rewritten {
 
     /// Returns the live blocks that may still contain rows that match the delete. A catalog repair or a restored backup has brought back
     /// these blocks, or the blocks from which they were merged.
-    pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
+    pub(super) fn suspects(&self, fence: &DeleteCutoff, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
         state
@@ -105,7 +111,14 @@ impl Rewritten {
 
 impl RemovedRows {
     pub(super) fn new(block: &BlockMeta, profiles: u64, samples: u64, bytes: u64) -> Self {
-        Self { format: FORMAT, block: block.ulid, sources: block.sources.clone(), profiles, samples, bytes }
+        Self {
+            format: DELETE_FORMAT_VERSION,
+            block: block.ulid,
+            sources: block.sources.clone(),
+            profiles,
+            samples,
+            bytes,
+        }
     }
 }
 
@@ -119,7 +132,7 @@ pub(super) struct DeleteFolder {
 
 impl DeleteFolder {
     pub(super) fn new(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Self {
-        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::folder(tenant)), id }
+        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::deletes_folder(tenant)), id }
     }
 
     /// Lists all of a tenant's deletes that have a request object, with the names of their objects.
@@ -127,7 +140,7 @@ impl DeleteFolder {
         bucket: &Bucket,
         tenant: &TenantId,
     ) -> Result<BTreeMap<Ulid, BTreeSet<String>>, DeleteError> {
-        let prefix = delete_objects::folder(tenant);
+        let prefix = delete_objects::deletes_folder(tenant);
         let entries = bucket.list(&prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
         let mut found: BTreeMap<Ulid, BTreeSet<String>> = BTreeMap::new();
@@ -139,21 +152,21 @@ impl DeleteFolder {
                 found.entry(id).or_default().insert(name.to_owned());
             }
         }
-        found.retain(|_, files| files.contains(Request::NAME));
+        found.retain(|_, files| files.contains(StoredDeleteRequest::NAME));
         Ok(found)
     }
 
-    pub(super) async fn request(&self) -> Result<Option<Request>, DeleteError> {
+    pub(super) async fn request(&self) -> Result<Option<StoredDeleteRequest>, DeleteError> {
         self.get().await
     }
 
-    pub(super) async fn predicate(&self) -> Result<Option<(Request, DeletePredicate)>, DeleteError> {
+    pub(super) async fn predicate(&self) -> Result<Option<(StoredDeleteRequest, DeletePredicate)>, DeleteError> {
         let Some(request) = self.request().await? else { return Ok(None) };
-        let predicate = request.predicate().map_err(|error| self.damaged(Request::NAME, &error.message))?;
+        let predicate = request.predicate().map_err(|error| self.damaged(StoredDeleteRequest::NAME, &error.message))?;
         Ok(Some((request, predicate)))
     }
 
-    pub(super) async fn fence(&self) -> Result<Option<Fence>, DeleteError> {
+    pub(super) async fn fence(&self) -> Result<Option<DeleteCutoff>, DeleteError> {
         self.get().await
     }
 
@@ -182,27 +195,27 @@ impl DeleteFolder {
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DeleteError> {
         let key = format!("{}{name}", self.prefix);
         match self.bucket.get(&key).await {
-            Ok(bytes) => decode(&bytes).map(Some).map_err(|reason| DeleteError::Damaged { key, reason }),
+            Ok(bytes) => verify_and_decode(&bytes).map(Some).map_err(|reason| DeleteError::Damaged { key, reason }),
             Err(StorageError::NotFound { .. }) => Ok(None),
             Err(source) => Err(DeleteError::Storage { key, source }),
         }
     }
 
     pub(super) async fn put_removed(&self, removed: &RemovedRows) -> Result<(), DeleteError> {
-        let key = format!("{}{REMOVED}{}.json", self.prefix, removed.block);
+        let key = format!("{}{REMOVED_FILE_PREFIX}{}.json", self.prefix, removed.block);
         let put = self.bucket.put(&key, encode(removed)).await;
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
     pub(super) async fn put_emptied(&self, emptied: &EmptiedBlock) -> Result<(), DeleteError> {
-        let key = format!("{}{EMPTIED}{}.json", self.prefix, emptied.block);
+        let key = format!("{}{EMPTIED_FILE_PREFIX}{}.json", self.prefix, emptied.block);
         let put = self.bucket.put(&key, encode(emptied)).await;
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
     /// Reads the records of the rows that the delete has removed, one for each rewritten block.
     pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
-        let prefix = format!("{}{REMOVED}", self.prefix);
+        let prefix = format!("{}{REMOVED_FILE_PREFIX}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
@@ -244,7 +257,7 @@ impl DeleteFolder {
                 .and_then(|receipt| receipt.remaining.clone())
                 .or(rewritten.and_then(|rewritten| rewritten.remaining)),
             receipt,
-            undone_at_ms: self.read::<UndoRecord>(UNDONE).await?.map(|undone| undone.at_ms),
+            undone_at_ms: self.read::<DeleteUndoRecord>(UNDONE_FILE).await?.map(|undone| undone.at_ms),
         }))
     }
 
@@ -254,5 +267,5 @@ impl DeleteFolder {
 }
 
 fn encode(object: &impl Serialize) -> Bytes {
-    delete_objects::encode(object).into()
+    delete_objects::encode_with_checksum(object).into()
 }

@@ -2,7 +2,7 @@
 //! of the delete).
 
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::Request;
+use flamelake_catalog::delete_objects::StoredDeleteRequest;
 use flamelake_model::TenantId;
 use flamelake_wire::deletes::Receipt;
 use futures::future::join_all;
@@ -19,7 +19,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         folder: &DeleteFolder,
-        request: &Request,
+        request: &StoredDeleteRequest,
         rewritten: &Rewritten,
         state: &CatalogState,
     ) -> Result<bool, DeleteError> {

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
-use flamelake_catalog::delete_objects::Fence;
-use flamelake_catalog::{CatalogState, DeletePredicate, NamedServices};
+use flamelake_catalog::delete_objects::DeleteCutoff;
+use flamelake_catalog::{CatalogState, DeletePredicate, SelectorServices};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
 use flamelake_wire::deletes::{Remaining, WholeHours};
@@ -43,22 +43,22 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        fence: &Fence,
+        fence: &DeleteCutoff,
         predicate: &DeletePredicate,
     ) -> Result<Option<Remaining>, MergeError> {
         let mut kept = KeptSums::default();
-        let services = NamedServices::from_selector(&predicate.selector);
+        let services = SelectorServices::from_selector(&predicate.selector);
         let sums = Vec::from_iter(
             state.blocks.values().filter(|meta| meta.is_hourly && fence.includes_any_of(&meta.log_ranges)),
         );
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
-            if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.may_be_in(meta) {
+            if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.may_be_in_block(meta) {
                 let read = self.read_kept_sums(tenant, meta.ulid, predicate, &mut kept).await;
                 read.map_err(|source| MergeError::Read { block: meta.ulid, source })?;
             }
         }
-        let by_id = predicate.selector.matchers().iter().find(|matcher| IdMatcher::new(matcher).is_some());
+        let by_id = predicate.selector.matchers().iter().find(|matcher| SampleIdMatcher::new(matcher).is_some());
         let by_id = by_id.map(|matcher| {
             format!(
                 "Profiles and samples with this {} were kept, because a delete matches only labels, not ids.",
@@ -78,7 +78,8 @@ impl Compactor {
     ) -> Result<(), ReadError> {
         let mut reader = BlockReader::open(self.deps.bucket.clone(), tenant, block).await?;
         let admitted = reader.meta().partitions.iter();
-        let admitted = admitted.filter(|part| predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name));
+        let admitted =
+            admitted.filter(|part| predicate.selector.may_match_label(label_name::SERVICE_NAME, &part.service_name));
         let parts = Vec::from_iter(admitted.map(|part| part.part));
         let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
         let (from, to) = times_of_sums(predicate);
@@ -88,11 +89,14 @@ impl Compactor {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
                 let entries = reader.series(part).await?;
-                let lost =
-                    Vec::from_iter(entries.iter().map(|entry| predicate.lost_labels(reader.meta(), &entry.labels)));
+                let lost = Vec::from_iter(
+                    entries
+                        .iter()
+                        .map(|entry| predicate.possibly_dropped_selector_labels(reader.meta(), &entry.labels)),
+                );
                 let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
-                    for sum in rows.iter().map(|row| hourly::to_summary(row, true)) {
+                    for sum in rows.iter().map(|row| hourly::row_to_push_summary(row, true)) {
                         // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the
                         // sum is unknown, so the sum is not skipped.
                         if sum.end_ms > sum.first_ms && sum.end_ms <= start {
@@ -109,7 +113,7 @@ impl Compactor {
                     }
                 };
                 reader.profiles(part, &series, from, to, &mut add).await?;
-                reader.forget(part);
+                reader.evict_partition(part);
             }
         }
         Ok(())
@@ -151,7 +155,7 @@ impl KeptSums {
                 .filter(|pattern| pattern.len() <= SERVICE_BYTES_MAX)
                 .and_then(|pattern| Matcher::new(label_name::SERVICE_NAME, MatchOp::Matches, &pattern).ok()),
         };
-        let only_sums = Matcher::new(label_name::HOURLY, MatchOp::NotEqual, "").ok();
+        let only_sums = Matcher::new(label_name::HOURLY_SUM_WEIGHT, MatchOp::NotEqual, "").ok();
         let added = Selector::from_matchers(services.into_iter().chain(only_sums).collect());
         let selector = Selector::from_matchers(known.cloned().collect()).and(added).to_string();
         Some(WholeHours { selector, start, end: last + HOUR_MS - 1 })

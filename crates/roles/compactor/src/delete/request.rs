@@ -1,7 +1,7 @@
 //! Validates delete requests.
 
 use flamelake_catalog::DeletePredicate;
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{StatusError, TimestampMs};
 
@@ -43,7 +43,7 @@ impl DeleteRequest {
     /// whole profiles, so it would destroy more than the same selector shows. Delete requests that are already stored are not checked
     /// again.
     pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
-        let keeps_samples = |matcher: &&Matcher| IdMatcher::new(matcher).is_some() && matcher.matches_value("");
+        let keeps_samples = |matcher: &&Matcher| SampleIdMatcher::new(matcher).is_some() && matcher.matches_value("");
         match self.predicate.selector.matchers().iter().find(keeps_samples) {
             None => Ok(self),
             Some(matcher) => Err(StatusError::invalid_argument(format!(

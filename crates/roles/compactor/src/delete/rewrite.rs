@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::delete_objects::Fence;
+use flamelake_catalog::delete_objects::DeleteCutoff;
 use flamelake_catalog::{CatalogState, CommitOutcome, DeletePredicate, RemovalReason};
 use flamelake_model::TenantId;
 use tracing::info;
@@ -25,7 +25,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         folder: &DeleteFolder,
-        fence: &Fence,
+        fence: &DeleteCutoff,
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let list_below_fence = |state: &CatalogState| {
@@ -126,7 +126,7 @@ impl Compactor {
             tenant,
             source,
             result: self.deps.catalog.next_block_id_after(state, &[source.ulid]),
-            is_format_2: state.is_format_2(),
+            is_format_2: state.is_format_2_or_later(),
             rows_bytes_max: self.config.rows_bytes_max(),
         };
         rewrite.remove_matches(folder, predicate).await
@@ -146,8 +146,11 @@ impl Compactor {
         // Store the counts of removed rows before the commit. In the opposite order, a crash in between would leave these rows out of the
         // delete's final report.
         folder.put_removed(&removed).await?;
-        let outcome =
-            self.deps.catalog.replace(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted).await?;
+        let outcome = self
+            .deps
+            .catalog
+            .replace_blocks(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted)
+            .await?;
         let RemovedRows { block, profiles, samples, bytes, .. } = removed;
         match outcome {
             CommitOutcome::Committed(_) => {

@@ -1,7 +1,7 @@
 //! Tests of parsing delete requests, the predicate, the fence and the stored objects.
 
-use flamelake_block::meta::{LogRange, with_checksum};
-use flamelake_catalog::delete_objects::{Fence, decode};
+use flamelake_block::meta::{LogRange, add_checksum_to_json};
+use flamelake_catalog::delete_objects::{DeleteCutoff, verify_and_decode};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
 use flamelake_wire::deletes::Receipt;
@@ -48,7 +48,7 @@ fn a_delete_matches_rows_by_labels_and_type() {
 
 #[test]
 fn a_fence_separates_older_from_newer_blocks() {
-    let fence = Fence::new(0, 1, [("a/1".to_owned(), 10)].into());
+    let fence = DeleteCutoff::new(0, 1, [("a/1".to_owned(), 10)].into());
     let range = |log: &str, from, to| LogRange::new(log, from, to);
     assert!(fence.includes_any_of(&[range("a/1", 5, 10)]));
     assert!(!fence.includes_any_of(&[range("a/1", 10, 12)]));
@@ -59,15 +59,19 @@ fn a_fence_separates_older_from_newer_blocks() {
 
 #[test]
 fn fuzz_objects_of_deletes() {
-    let stored = with_checksum(br#"{"format":1,"at_ms":5,"version":3,"logs":{"a/1":7},"waiting":[]}"#);
-    assert!(decode::<Fence>(&stored).is_ok() && decode::<Rewritten>(&stored).is_ok());
+    let stored = add_checksum_to_json(br#"{"format":1,"at_ms":5,"version":3,"logs":{"a/1":7},"waiting":[]}"#);
+    assert!(verify_and_decode::<DeleteCutoff>(&stored).is_ok() && verify_and_decode::<Rewritten>(&stored).is_ok());
     let body = br#"{"selector": "{a=\"b\"}", "start": 5, "end": 7}"#.to_vec();
-    fuzz::run("objects_of_deletes", &[stored, body], |bytes| {
+    fuzz::fuzz_with_mutations("objects_of_deletes", &[stored, body], |bytes| {
         // Decode the raw bytes, and then the same bytes with a valid checksum.
-        let _ = decode::<Fence>(bytes);
-        let bytes = &with_checksum(bytes)[..];
-        let _ = (decode::<Fence>(bytes), decode::<Rewritten>(bytes), decode::<Receipt>(bytes));
-        if let Ok(request) = decode::<Request>(bytes) {
+        let _ = verify_and_decode::<DeleteCutoff>(bytes);
+        let bytes = &add_checksum_to_json(bytes)[..];
+        let _ = (
+            verify_and_decode::<DeleteCutoff>(bytes),
+            verify_and_decode::<Rewritten>(bytes),
+            verify_and_decode::<Receipt>(bytes),
+        );
+        if let Ok(request) = verify_and_decode::<StoredDeleteRequest>(bytes) {
             let _ = request.predicate();
         }
         let _ = parse(&bytes.to_vec().into());

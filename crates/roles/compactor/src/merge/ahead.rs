@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, ReadAhead, ReadRequirements, SampleNeeds};
+use flamelake_block::reader::{BlockReader, ReadAheadGuard, ReadRequirements, SampleReadMode};
 use flamelake_model::rows::SampleColumns;
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;
@@ -16,7 +16,7 @@ const NEEDS: ReadRequirements = ReadRequirements {
     profiles: true,
     symbols: Some(SymbolDetail::Locations),
     functions: false,
-    samples: Some(SampleNeeds::Each(SampleColumns { spans: false, traces: false })),
+    samples: Some(SampleReadMode::Each(SampleColumns { spans: false, traces: false })),
 };
 
 /// Consecutive services that are prefetched together, with their partitions in the source blocks.
@@ -59,7 +59,7 @@ pub(super) async fn fetch(
     readers: &[BlockReader],
     run: &PrefetchRun,
     bytes_max: u64,
-) -> Result<Vec<ReadAhead>, MergeError> {
+) -> Result<Vec<ReadAheadGuard>, MergeError> {
     if run.bytes > bytes_max {
         return Ok(Vec::new());
     }

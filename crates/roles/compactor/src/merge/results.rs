@@ -8,17 +8,17 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange, Period, Ulid, VERSION};
+use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, LogRange, TimePeriod, Ulid};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, OpenPartition, ShardIdentity, WriteError};
+use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, OpenPartition, ShardMetadata, WriteError};
 use flamelake_model::TenantId;
 use flamelake_runtime::spawn_blocking;
 
 use super::rows::UsedStacks;
 use crate::error::MergeError;
-use crate::plan::Task;
+use crate::plan::MergeTask;
 
 /// The blocks that one merge is writing. They differ either in their shards (subsets of the tenant's services) or in their time periods.
 pub(super) struct ResultBlocks {
@@ -32,7 +32,7 @@ struct Part {
     ulid: Ulid,
     level: u32,
     shard: Shard,
-    period: Period,
+    period: TimePeriod,
     writer: BlockWriter,
     open: Option<OpenPartition>,
 }
@@ -40,13 +40,13 @@ struct Part {
 impl ResultBlocks {
     pub(super) fn new(
         sources: &[BlockReader],
-        task: &Task,
+        task: &MergeTask,
         ulids: &[Ulid],
         is_format_2: bool,
     ) -> Result<Self, MergeError> {
         let shard = sources.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
         let is_hourly = sources.iter().any(|reader| reader.meta().is_hourly);
-        let periods = Period::divide(&task.cuts);
+        let periods = TimePeriod::split_timeline_at(&task.cuts);
         let places: Vec<_> =
             shard.split(task.split_bits).flat_map(|shard| periods.iter().map(move |period| (shard, *period))).collect();
         if places.len() != ulids.len()
@@ -56,7 +56,7 @@ impl ResultBlocks {
         }
         // Keep block format 2 if any source block has it, even if the tenant's catalog was lost and recreated in format 1.
         let is_version_2 =
-            is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > VERSION);
+            is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > FIRST_BLOCK_VERSION);
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
@@ -76,7 +76,7 @@ impl ResultBlocks {
 
     /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with the part of `period` that it
     /// covers.
-    pub(super) fn targets(&self, service: &str, period: Period) -> Result<Vec<(usize, Period)>, MergeError> {
+    pub(super) fn targets(&self, service: &str, period: TimePeriod) -> Result<Vec<(usize, TimePeriod)>, MergeError> {
         let own = Shard::for_service(service);
         let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
         let targets: Vec<_> = parts.filter_map(|(at, part)| Some((at, part.period.intersect(period)?))).collect();
@@ -118,7 +118,7 @@ impl ResultBlocks {
         let mut parts = std::mem::take(&mut self.parts);
         let write = move || work(&mut parts[at]).map(|()| parts);
         self.parts = spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;
-        Ok(self.parts[at].writer.take_parts())
+        Ok(self.parts[at].writer.take_upload_parts())
     }
 
     pub(super) async fn finish(
@@ -127,7 +127,7 @@ impl ResultBlocks {
         sources: &[BlockReader],
     ) -> Result<Vec<FinishedBlock>, MergeError> {
         self.join_empty_periods();
-        let periods: Vec<Period> = self.parts.iter().map(|part| part.period).collect();
+        let periods: Vec<TimePeriod> = self.parts.iter().map(|part| part.period).collect();
         let empty_time_ns = sources.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
         let mut blocks = Vec::new();
         for Part { ulid, level, shard, period, writer, .. } in self.parts {
@@ -139,8 +139,8 @@ impl ResultBlocks {
                     identity.log_ranges.extend(ranges);
                 }
             }
-            identity.log_ranges = LogRange::join(identity.log_ranges);
-            let shard = self.is_version_2.then_some(ShardIdentity {
+            identity.log_ranges = LogRange::merge_touching(identity.log_ranges);
+            let shard = self.is_version_2.then_some(ShardMetadata {
                 shard,
                 is_split: periods.len() > 1,
                 is_hourly: self.is_hourly,
@@ -160,7 +160,7 @@ impl ResultBlocks {
         self.parts.dedup_by(|later, earlier| {
             let joins = later.shard == earlier.shard && (later.writer.is_empty() || earlier.writer.is_empty());
             if joins {
-                let period = Period { last_ns: later.period.last_ns, ..earlier.period };
+                let period = TimePeriod { last_ns: later.period.last_ns, ..earlier.period };
                 if earlier.writer.is_empty() {
                     std::mem::swap(earlier, later);
                 }
@@ -174,10 +174,11 @@ impl ResultBlocks {
 /// Returns which of the write-ahead log ranges of the block `source` go into the metadata of the result block for the period `own`. If all
 /// rows of `source` are in one of the `periods`, that period's block gets all the ranges undivided, and the others get `None`. This keeps
 /// the lists in `block.json` short.
-fn claimed_ranges(source: &BlockMeta, own: Period, periods: &[Period]) -> Option<Vec<LogRange>> {
-    let has_all_rows = |period: &&Period| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
+fn claimed_ranges(source: &BlockMeta, own: TimePeriod, periods: &[TimePeriod]) -> Option<Vec<LogRange>> {
+    let has_all_rows =
+        |period: &&TimePeriod| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
     match periods.iter().find(has_all_rows) {
         Some(period) => (*period == own).then(|| source.log_ranges.to_vec()),
-        None => Some(source.log_ranges.iter().filter_map(|range| range.during(own)).collect()),
+        None => Some(source.log_ranges.iter().filter_map(|range| range.restrict_to_period(own)).collect()),
     }
 }

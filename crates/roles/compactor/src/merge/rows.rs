@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use flamelake_block::meta::Period;
-use flamelake_block::partition::unmarked_stacks;
+use flamelake_block::meta::TimePeriod;
+use flamelake_block::partition::new_used_stack_flags;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesRows};
@@ -65,7 +65,7 @@ impl<'a> RowsMerger<'a> {
     pub(super) async fn rows(
         &self,
         slice: &Slice,
-        period: Period,
+        period: TimePeriod,
         counts: &mut MergeCounts,
     ) -> Result<Vec<SeriesRows>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
@@ -86,12 +86,12 @@ impl<'a> RowsMerger<'a> {
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],
-        period: Period,
+        period: TimePeriod,
         symbols: &dyn SymbolSource,
     ) -> Result<UsedStacks, MergeError> {
         let series = Vec::from_iter(slices.iter().flat_map(|slice| &slice.series));
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
-        let mut used = UsedStacks { stacks: unmarked_stacks(symbols), samples: 0 };
+        let mut used = UsedStacks { stacks: new_used_stack_flags(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
             let reader = &self.readers[input.source];
             let wanted = find_in_input(series.iter().copied(), at);
@@ -130,7 +130,7 @@ impl<'a> RowsMerger<'a> {
         &self,
         input: &Input,
         wanted: &BTreeMap<u32, usize>,
-        period: Period,
+        period: TimePeriod,
         builders: &mut [SeriesBuilder<'_>],
         counts: &mut MergeCounts,
     ) -> Result<(), MergeError> {
@@ -199,9 +199,9 @@ impl<'a> SeriesBuilder<'a> {
             match outcome(&run[0]) {
                 RowOutcome::Duplicate => counts.duplicates += run.len() as u64,
                 RowOutcome::Deleted => {
-                    let is_hourly = hourly::is_hourly(&rows.labels);
+                    let is_hourly = hourly::is_hourly_sum(&rows.labels);
                     counts.deleted_profiles +=
-                        run.iter().map(|row| hourly::to_summary(row, is_hourly).pushes).sum::<u64>();
+                        run.iter().map(|row| hourly::row_to_push_summary(row, is_hourly).pushes).sum::<u64>();
                     counts.deleted_samples +=
                         run.iter().map(|row| u64::from(row.samples_end - row.samples_start)).sum::<u64>();
                 }

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use flamelake_block::meta::Period;
+use flamelake_block::meta::TimePeriod;
 use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{ProfileId, TimestampNs};
@@ -24,7 +24,7 @@ const KEPT_SAMPLE_BYTES: u64 = 8;
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
-    pub(super) period: Period,
+    pub(super) period: TimePeriod,
     /// The duplicate profiles, as pairs of source block index and profile id. The first copy of each is in an earlier source block,
     /// possibly in another time range of the series. Empty if this slice holds whole series.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
@@ -68,7 +68,7 @@ pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Sl
         let kept = |one: &MergedSeries| one.profiles * KEPT_PROFILE_BYTES + one.samples * KEPT_SAMPLE_BYTES;
         // If one series is divided by time, its parts must go into separate partitions of the block. A partition can contain each series
         // only once.
-        let bytes = slice.period.is_always().then(|| slice.series.iter().map(kept).sum::<u64>());
+        let bytes = slice.period.is_unbounded().then(|| slice.series.iter().map(kept).sum::<u64>());
         let take_from = |room: u64| room.checked_sub(bytes?);
         room = room.and_then(take_from);
         match partitions.last_mut().filter(|_| room.is_some()) {
@@ -83,7 +83,7 @@ pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Sl
 }
 
 fn whole_series(series: Vec<MergedSeries>) -> Slice {
-    Slice { series, period: Period::ALWAYS, repeated: HashSet::new() }
+    Slice { series, period: TimePeriod::ALWAYS, repeated: HashSet::new() }
 }
 
 /// Groups adjacent series for as long as their rows fit into `bytes_max`. Each group has at least one series.
@@ -127,7 +127,7 @@ async fn split_by_time(
     let repeated = repeated(&entries);
     let starts = starts(&mut entries, bytes_max.max(series.bytes.div_ceil(PIECES_MAX)));
     let piece = |period| Slice { series: vec![series.clone()], period, repeated: repeated.clone() };
-    Ok(Period::divide(&starts[1..]).into_iter().map(piece).collect())
+    Ok(TimePeriod::split_timeline_at(&starts[1..]).into_iter().map(piece).collect())
 }
 
 /// Finds the profiles that an earlier source block also has. The entries must be grouped by source block. Duplicates within one block are
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn slices_of_whole_series_are_joined_while_the_writer_has_room() {
         let whole = |samples| whole_series(vec![MergedSeries { samples, ..MergedSeries::default() }]);
-        let piece = || Slice { period: Period { first_ns: 5, ..Period::ALWAYS }, ..whole(1) };
+        let piece = || Slice { period: TimePeriod { first_ns: 5, ..TimePeriod::ALWAYS }, ..whole(1) };
         let slices = vec![whole(4), whole(6), whole(1), piece(), piece(), whole(1), whole(11), whole(0)];
         let counts = Vec::from_iter(join_slices(slices, 10 * KEPT_SAMPLE_BYTES).iter().map(Vec::len));
         assert_eq!(counts, [2, 1, 1, 1, 1, 1, 1]);

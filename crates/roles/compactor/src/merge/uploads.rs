@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use flamelake_block::writer::FinishedBlock;
 use flamelake_model::{ErrorCode, HasErrorCode as _};
-use flamelake_object_storage::{Bucket, StorageError, Upload};
+use flamelake_object_storage::{Bucket, ObjectUpload, StorageError};
 use tracing::warn;
 
 use crate::error::MergeError;
@@ -16,7 +16,7 @@ pub(crate) struct Uploads {
     bucket: Bucket,
     /// The block's folder, ending in `/`.
     folder: String,
-    begun: BTreeMap<String, Upload>,
+    begun: BTreeMap<String, ObjectUpload>,
 }
 
 impl Uploads {
@@ -30,7 +30,7 @@ impl Uploads {
             let key = format!("{}{file}", self.folder);
             let failed = |source| MergeError::Upload { key: key.clone(), source };
             if !self.begun.contains_key(&file) {
-                let upload = self.bucket.upload(&key).await.map_err(failed)?;
+                let upload = self.bucket.start_upload(&key).await.map_err(failed)?;
                 self.begun.insert(file.clone(), upload);
             }
             if let Some(upload) = self.begun.get_mut(&file) {

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{Job, PlanLimits, RESTING_SHARE, Task, groups, rest_ends_ns};
+use super::{BlocksToMerge, MergeTask, PlanLimits, RESTING_SHARE, groups, rest_ends_ns};
 
 /// Maximum number of times at which one job divides its rows. A job thus writes at most 16 blocks, the same limit as for dividing by
 /// service.
@@ -26,7 +26,7 @@ pub(super) fn take_across_days(
     blocks: &mut Vec<&BlockMeta>,
     limits: &PlanLimits,
     now_ns: i64,
-) -> (Vec<Task>, Vec<RangeInclusive<i64>>) {
+) -> (Vec<MergeTask>, Vec<RangeInclusive<i64>>) {
     let day_ns = limits.windows_ns[1];
     let is_complete = |day: &i64| now_ns >= limits.completion_ns(*day, day_ns);
     let is_due = |days: RangeInclusive<i64>| limits.may_cut && days.start() < days.end() && is_complete(days.start());
@@ -35,7 +35,8 @@ pub(super) fn take_across_days(
     let mut taken = BTreeSet::new();
     for block in &due {
         let days = windows_of(block, day_ns);
-        let mut task = Task { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
+        let mut task =
+            MergeTask { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
         // If the other blocks of the first day are small, merge them in the same job, so that the cut writes only one extra block.
         let position = |day: i64| blocks.partition_point(|other| other.min_time_ns.div_euclid(day_ns) < day);
         let first_day = &blocks[position(*days.start())..position(days.start() + 1)];
@@ -57,7 +58,7 @@ pub(super) fn take_across_days(
 /// Plans the cuts of blocks that reach back into an earlier short merge window and overlap another ingester's block there. This applies
 /// only to days that are not complete. Removes these blocks from `blocks` and returns their tasks. Without the cut, profiles that are in
 /// both blocks would be deduplicated only when the whole day is merged.
-pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
+pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let [window_ns, day_ns] = limits.windows_ns;
     let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
     let mut open: Vec<_> =
@@ -83,10 +84,10 @@ pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLim
 /// Plans the tasks for blocks that belong to one finished merge window but are too large for a single merge. Blocks that overlap in time
 /// are divided by time until the parts fit into a merge, and are then merged. Adjacent blocks that do not overlap are merged only
 /// afterwards.
-pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
+pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let merges = |blocks: &[&BlockMeta]| {
         let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
-        groups.map(|blocks| Task::from(Job { level, blocks })).collect::<Vec<_>>()
+        groups.map(|blocks| MergeTask::from(BlocksToMerge { level, blocks })).collect::<Vec<_>>()
     };
     let is_resting = |block: &&BlockMeta| rest_ends_ns(block, limits).is_some_and(|end_ns| end_ns > now_ns);
     let mut tasks = Vec::new();
@@ -117,7 +118,7 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
 
 /// Cuts overlapping blocks at the same times, into parts of about half the size limit of a job. The step between cuts is a power of two, so
 /// that the cuts of a later plan line up with earlier cuts.
-fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<Task> {
+fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<MergeTask> {
     if bytes_of(chain) <= limits.bytes_max {
         return Vec::new();
     }
@@ -132,8 +133,8 @@ fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<Task
         .collect()
 }
 
-fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> Task {
-    Task { cuts, lane: block.ulid.random() as usize, ..Job { level, blocks: vec![block.ulid] }.into() }
+fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> MergeTask {
+    MergeTask { cuts, lane: block.ulid.random() as usize, ..BlocksToMerge { level, blocks: vec![block.ulid] }.into() }
 }
 
 /// Returns the multiples of `step_ns` within the block's time range, as cut times. If there are too many, later jobs make the remaining

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::shard::Shard;
-use flamelake_block::sums::PROFILES_MIN;
-use flamelake_catalog::is_part_of_a_flush;
+use flamelake_block::sums::PROFILES_MIN_FOR_SUMS;
+use flamelake_catalog::is_non_final_block_of_flush;
 
-use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns, weeks};
+use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns, weeks};
 
 /// A job that divides blocks by service (a split) writes at most `2^SPLIT_BITS_MAX` blocks. With more, the blocks would be so small that
 /// their requests to the bucket would cost more than splitting twice.
@@ -34,14 +34,14 @@ struct Window<'a> {
 ///
 /// `compactors` is the number of compactors. Which of them gets a block does not depend on other blocks. So two compactors rarely pick the
 /// same block, even if they plan with different versions of the catalog.
-pub fn plan_shards<'a>(
+pub fn plan_sharded_merges<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
     limits: &PlanLimits,
     compactors: usize,
     now_ns: i64,
-) -> Vec<Task> {
-    let is_free = |block: &&BlockMeta| !excluded.contains(&block.ulid) && !is_part_of_a_flush(block);
+) -> Vec<MergeTask> {
+    let is_free = |block: &&BlockMeta| !excluded.contains(&block.ulid) && !is_non_final_block_of_flush(block);
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(is_free).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let mut by_week = weeks::take(&mut blocks, limits, now_ns);
@@ -66,7 +66,7 @@ pub fn plan_shards<'a>(
         unsummed.extend(day.shards.into_values().flatten().filter(|block| own.is_empty() && lacks_sums(block, limits)));
         tasks.extend(own);
     }
-    let taken = |tasks: &[Task]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
+    let taken = |tasks: &[MergeTask]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
     let in_days = taken(&tasks);
     let in_weeks = taken(&by_week);
     by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
@@ -74,9 +74,9 @@ pub fn plan_shards<'a>(
     unsummed.retain(|block| !in_weeks.contains(&block.ulid));
     // Rewrite the newest days first, because they are queried most. Only a few are planned at a time, so that merges of new blocks are not
     // delayed.
-    let rewrite = |block: &BlockMeta| Task {
+    let rewrite = |block: &BlockMeta| MergeTask {
         lane: block.ulid.random() as usize,
-        ..Job { level: 2, blocks: vec![block.ulid] }.into()
+        ..BlocksToMerge { level: 2, blocks: vec![block.ulid] }.into()
     };
     tasks.extend(unsummed.into_iter().rev().take(REWRITES_MAX).map(rewrite));
     tasks
@@ -104,8 +104,8 @@ pub(crate) fn next_change_ns<'a>(
 /// Whether a block should be rewritten to add precomputed sums. This waits until all processes can read block format 3. An earlier release
 /// would drop `has_sums` from the catalog, and the block would be rewritten again and again.
 fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
-    let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN)
-        || block.profiles() > PROFILES_MIN / 4 * block.services().max(4) as u64;
+    let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN_FOR_SUMS)
+        || block.profile_count() > PROFILES_MIN_FOR_SUMS / 4 * block.service_count().max(4) as u64;
     limits.may_cut && !block.has_sums && is_worth
 }
 
@@ -127,18 +127,22 @@ fn windows<'a>(
 }
 
 impl Window<'_> {
-    fn tasks(&self, limits: &PlanLimits, compactors: usize, now_ns: i64) -> Vec<Task> {
+    fn tasks(&self, limits: &PlanLimits, compactors: usize, now_ns: i64) -> Vec<MergeTask> {
         let bits = self.bits(limits);
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
             // Spread the tasks: consecutive time windows, and consecutive shards (subsets of the tenant's services), go to different
             // compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
-            let task = |blocks, split_bits, lane| Task { split_bits, lane, ..Job { level: self.level, blocks }.into() };
+            let task = |blocks, split_bits, lane| MergeTask {
+                split_bits,
+                lane,
+                ..BlocksToMerge { level: self.level, blocks }.into()
+            };
             // If this shard (a subset of the tenant's services) is too large, split its blocks. Otherwise merge them, but wait while a
             // larger shard that contains this one still has to be split. That split would add blocks to this shard.
-            if shard.bits() < bits {
-                let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
+            if shard.prefix_bits() < bits {
+                let split_bits = (bits - shard.prefix_bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
                     let is_own = |block: &&BlockMeta| block.ulid.random() % compactors as u128 == seat as u128;
                     let own: Vec<&BlockMeta> = blocks.iter().copied().filter(is_own).collect();
@@ -149,7 +153,7 @@ impl Window<'_> {
                     tasks.extend(
                         cuts::separate(blocks, self.level, limits, now_ns)
                             .into_iter()
-                            .map(|task| Task { lane, ..task }),
+                            .map(|task| MergeTask { lane, ..task }),
                     );
                 } else {
                     tasks.extend(self.merges(blocks, limits, now_ns).into_iter().map(|group| task(group, 0, lane)));
@@ -197,14 +201,15 @@ impl Window<'_> {
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
         // A service is never divided among shards, so limit the shards by the number of services. Additional shards would be empty.
         let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
-        self.shards.keys().map(|shard| shard.bits()).fold(wanted.min(useful) as u8, u8::max)
+        self.shards.keys().map(|shard| shard.prefix_bits()).fold(wanted.min(useful) as u8, u8::max)
     }
 
     /// Returns a lower bound for the number of services in this time window. The bound becomes exact as the blocks are merged.
     fn services(&self) -> usize {
         let mut by_bits = [0; Shard::BITS_MAX as usize + 1];
         for (shard, blocks) in &self.shards {
-            by_bits[usize::from(shard.bits())] += blocks.iter().map(|block| block.services()).max().unwrap_or(0);
+            by_bits[usize::from(shard.prefix_bits())] +=
+                blocks.iter().map(|block| block.service_count()).max().unwrap_or(0);
         }
         by_bits.into_iter().max().unwrap_or(0)
     }

@@ -35,7 +35,7 @@ fn check(blocks: &[(u128, u32, i64, u64)], now_hours: i64, expected: &[(u32, &[u
         .iter()
         .map(|(id, level, hour, bytes)| block(*id, *level, hour * HOUR, hour * HOUR + 1, *bytes))
         .collect();
-    let jobs = plan(&metas, &BTreeSet::new(), &LIMITS, now_hours * HOUR);
+    let jobs = plan_merges(&metas, &BTreeSet::new(), &LIMITS, now_hours * HOUR);
     let jobs: Vec<(u32, Vec<u128>)> =
         jobs.into_iter().map(|job| (job.level, job.blocks.iter().map(|block| block.0).collect())).collect();
     let expected: Vec<(u32, Vec<u128>)> = expected.iter().map(|(level, ids)| (*level, ids.to_vec())).collect();
@@ -72,7 +72,7 @@ fn the_budget_limits_the_partitions_of_a_job() {
     let partitions = vec![serde_json::from_str(partition).unwrap(); 1000];
     let blocks = [1, 2, 3, 4].map(|id| BlockMeta { partitions: partitions.clone(), ..block(id, 0, 0, 1, 1) });
     let sizes = |bytes_max| {
-        let jobs = plan(&blocks, &BTreeSet::new(), &PlanLimits { bytes_max, ..LIMITS }, 9 * HOUR);
+        let jobs = plan_merges(&blocks, &BTreeSet::new(), &PlanLimits { bytes_max, ..LIMITS }, 9 * HOUR);
         jobs.iter().map(|job| job.blocks.len()).collect::<Vec<_>>()
     };
     assert_eq!(sizes(4 << 20), [4]);
@@ -82,7 +82,7 @@ fn the_budget_limits_the_partitions_of_a_job() {
 #[test]
 fn what_is_excluded_is_left_alone() {
     let blocks = [block(1, 0, 0, 1, 1), block(2, 0, 0, 1, 1)];
-    assert_eq!(plan(&blocks, &BTreeSet::from([Ulid(2)]), &LIMITS, 9 * HOUR), []);
+    assert_eq!(plan_merges(&blocks, &BTreeSet::from([Ulid(2)]), &LIMITS, 9 * HOUR), []);
 }
 
 proptest! {
@@ -96,7 +96,7 @@ proptest! {
         }).collect();
         let mut next = 1_000_u128;
         for _ in 0..100 {
-            let jobs = plan(live.values(), &BTreeSet::new(), &LIMITS, now * HOUR);
+            let jobs = plan_merges(live.values(), &BTreeSet::new(), &LIMITS, now * HOUR);
             if jobs.is_empty() {
                 return Ok(());
             }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns};
+use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
@@ -23,7 +23,7 @@ const PROFILES_MAX: u64 = 500_000;
 
 /// Removes from `blocks` the week blocks that do not have to be cut yet, and returns the tasks that merge days into weeks. The caller must
 /// drop such a task if another task uses one of its blocks.
-pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
+pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let mut weeks = BTreeMap::<i64, BTreeMap<_, Vec<&BlockMeta>>>::new();
     for block in blocks.iter() {
         weeks.entry(week_of(block.max_time_ns, limits)).or_default().entry(block.shard).or_default().push(block);
@@ -31,7 +31,7 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
     let fits = |own: &Vec<&BlockMeta>| {
         own.len() == 1
             || cuts::bytes_of(own) <= limits.bytes_max / 2
-                && own.iter().map(|block| block.profiles()).sum::<u64>() <= PROFILES_MAX
+                && own.iter().map(|block| block.profile_count()).sum::<u64>() <= PROFILES_MAX
                 && groups(own, limits).len() == 1
     };
     // Skip a week whose blocks divide the services differently, so that one shard (a subset of the services) contains another. A merge
@@ -54,9 +54,9 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
                 Some(merged) => rest_ends_ns(merged, limits).is_none_or(|end_ns| end_ns <= now_ns),
                 None => now_ns.saturating_add(days_ns(STAY_DAYS_MIN, limits)) < cut_ns(week, limits),
             };
-            let job = Job { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
+            let job = BlocksToMerge { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
             tasks.extend(
-                is_due.then(|| Task { lane: week.unsigned_abs() as usize + shard.index() as usize, ..job.into() }),
+                is_due.then(|| MergeTask { lane: week.unsigned_abs() as usize + shard.index() as usize, ..job.into() }),
             );
         }
     }

@@ -1,8 +1,8 @@
 //! Tests blocks that are cut by time: query results, deletes and catalog repairs.
 
-use flamelake_compactor::{DeleteRequest, Job, Task};
+use flamelake_compactor::{BlocksToMerge, DeleteRequest, MergeTask};
 use flamelake_model::TimestampMs;
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 
 use crate::deletes::finish;
 use crate::shards::{blocks, expect_no_garbage, world_with_blocks};
@@ -12,20 +12,20 @@ use crate::world::{START_MS, World};
 async fn cut(world: &World) -> bool {
     let state = world.state().await;
     let cuts = [-5, 20, 40, 70].map(|second| (START_MS + second * 1000) * 1_000_000).to_vec();
-    let task = Task { cuts, ..Job { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
-    world.compactor.run_task(&world.tenant, &state, &task).await.is_ok()
+    let task = MergeTask { cuts, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
+    world.compactor.run_merge_task(&world.tenant, &state, &task).await.is_ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lost() {
     let world = world_with_blocks(&blocks("a_cut_changes_no_answer", 2)).await;
     let before = world.some_answers().await;
-    world.faults.plan(Operation::Put, "block.json", 1, 1, Fault::Fail);
+    world.faults.inject_for_keys(StorageOperation::Put, "block.json", 1, 1, StorageFault::Fail);
     assert!(!cut(&world).await);
     world.lose_catalog().await;
     assert_eq!(world.some_answers().await, before);
     // Run a sweep, as the next cleanup would, so that the compactor notices the catalog repair.
-    world.catalog.sweep(&world.tenant).await.unwrap();
+    world.catalog.sweep_garbage(&world.tenant).await.unwrap();
     world.upgrade().await;
     assert!(cut(&world).await);
     for _ in 0..2 {
@@ -33,7 +33,7 @@ async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lo
         assert_eq!(world.some_answers().await, before);
         world.lose_catalog().await;
     }
-    world.catalog.sweep(&world.tenant).await.unwrap();
+    world.catalog.sweep_garbage(&world.tenant).await.unwrap();
     world.merge_all().await;
     assert!(world.state().await.blocks.values().all(|meta| meta.version == 2 && meta.log_ranges.len() == 1));
 }
@@ -47,7 +47,7 @@ async fn a_delete_that_empties_one_period_spares_the_others() {
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {
         let id = world.compactor.create_delete(&world.tenant, &request).await.unwrap().id;
-        world.compactor.work_on_deletes(&world.tenant).await.unwrap();
+        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
         world.lose_catalog().await;
         finish(world, id).await;
     }

@@ -7,7 +7,7 @@ use flamelake_block::reader::BlockReader;
 use flamelake_catalog::Ulid;
 use flamelake_compactor::DeleteRequest;
 use flamelake_model::{TimeRange, TimestampMs};
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 use flamelake_wire::deletes::{DeleteState, DeleteStatus};
 use rand::rngs::StdRng;
@@ -47,8 +47,8 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
 /// Advances the delete and sweeps until its receipt exists, and returns the final status.
 pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteStatus {
     for _ in 0..10 {
-        let left = world.compactor.work_on_deletes(&world.tenant).await.unwrap();
-        let status = world.compactor.show_delete(&world.tenant, id).await.unwrap().unwrap();
+        let left = world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
+        let status = world.compactor.delete_status(&world.tenant, id).await.unwrap().unwrap();
         assert_eq!(left == 0, status.state == DeleteState::Done);
         if left == 0 {
             return status;
@@ -106,7 +106,7 @@ async fn everything_of_a_tenant_goes_and_nothing_of_others() {
     assert!(world.state().await.blocks.is_empty());
     assert!(world.bucket.list(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap().is_empty());
     check(&other.answers().await, &before, "of the other tenant");
-    assert!(other.compactor.show_delete(&other.tenant, status.id).await.unwrap().is_none());
+    assert!(other.compactor.delete_status(&other.tenant, status.id).await.unwrap().is_none());
     assert!(other.compactor.list_deletes(&other.tenant, 10).await.unwrap().is_empty());
 }
 
@@ -152,11 +152,11 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
     assert_eq!(status.state, DeleteState::Accepted);
     assert_eq!(world.compactor.compact_tenant(&world.tenant).await.unwrap(), 0);
-    assert!(world.compactor.work_on_deletes(&world.tenant).await.is_err());
+    assert!(world.compactor.advance_pending_deletes(&world.tenant).await.is_err());
     world.ingester.is_dead.store(false, Ordering::Relaxed);
     // Set the fence but fail the rewrite. Then add blocks and merge before the rewrite runs.
-    world.faults.plan(Operation::Put, "blocks/", 0, 1, Fault::Fail);
-    let _ = world.compactor.work_on_deletes(&world.tenant).await;
+    world.faults.inject_for_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
+    let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
     world.faults.clear();
     for _ in 0..2 {
         world.add(random_block(&mut rng), 0).await;
@@ -181,20 +181,20 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failure_at_any_write_of_a_delete_loses_and_doubles_nothing() {
     let mut rng = seeded_rng("a_failure_at_any_write_of_a_delete");
-    for (operation, writes) in [(Operation::Put, 19), (Operation::Create, 7)] {
+    for (operation, writes) in [(StorageOperation::Put, 19), (StorageOperation::Create, 7)] {
         for skip in 0..writes {
-            for fault in [Fault::Fail, Fault::LoseAnswer] {
+            for fault in [StorageFault::Fail, StorageFault::LoseAnswer] {
                 let when = format!("{operation:?} {skip} {fault:?}");
                 let world = World::new(1 << 30);
                 let (blocks, expected, gone) = blocks(&mut rng, 2).await;
                 for block in blocks {
                     world.add(block, 0).await;
                 }
-                world.faults.plan(operation, "", skip, 1, fault.clone());
+                world.faults.inject_for_keys(operation, "", skip, 1, fault.clone());
                 let created = world.compactor.create_delete(&world.tenant, &request()).await;
-                let _ = world.compactor.work_on_deletes(&world.tenant).await;
+                let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
                 world.sweep_after(LONG).await;
-                let _ = world.compactor.work_on_deletes(&world.tenant).await;
+                let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
                 world.faults.clear();
                 let accepted = world.compactor.list_deletes(&world.tenant, 10).await.unwrap();
                 // Even if the call failed, the delete may have been accepted.
@@ -225,8 +225,8 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     // This merge was planned before the delete, and commits after its fence.
     let before = world.state().await;
     let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
-    let job = flamelake_compactor::Job { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
-    assert!(world.compactor.run_job(&world.tenant, &before, &job).await.unwrap());
+    let job = flamelake_compactor::BlocksToMerge { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
+    assert!(world.compactor.run_merge_job(&world.tenant, &before, &job).await.unwrap());
     finish(&world, status.id).await;
     check(&world.answers().await, &expected, "after merge and delete");
 }
@@ -253,7 +253,7 @@ async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_o
         let request = if deletes_all { DeleteRequest::parse("{}", None, None, None).unwrap() } else { request() };
         let expected = if deletes_all { World::new(1 << 30).answers().await } else { some_left };
         let id = world.compactor.create_delete(&world.tenant, &request).await.unwrap().id;
-        assert_eq!(world.compactor.work_on_deletes(&world.tenant).await.unwrap(), 1);
+        assert_eq!(world.compactor.advance_pending_deletes(&world.tenant).await.unwrap(), 1);
         let covered = world.state().await.covered.clone();
         world.lose_catalog().await;
         if restores {
@@ -293,7 +293,7 @@ async fn old_blocks_that_are_restored_alone_give_back_only_what_was_not_deleted(
         world.bucket.put(&key, bytes).await.unwrap();
     }
     for _ in 0..3 {
-        world.compactor.clean_all().await;
+        world.compactor.clean_up_all_tenants().await;
     }
     assert_eq!(world.answers().await, expected);
     crate::shards::expect_no_garbage(&world).await;

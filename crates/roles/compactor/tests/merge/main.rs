@@ -11,8 +11,8 @@ mod world;
 
 use std::time::Duration;
 
-use flamelake_compactor::Job;
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_compactor::BlocksToMerge;
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -49,7 +49,9 @@ async fn any_merges_give_the_same_answers() {
             let count = rng.random_range(2..=live.len());
             let blocks: Vec<_> = live.iter().take(count).copied().collect();
             let level = blocks.iter().map(|block| state.blocks[block].level).max().unwrap() + 1;
-            assert!(world.compactor.run_job(&world.tenant, &state, &Job { level, blocks }).await.unwrap());
+            assert!(
+                world.compactor.run_merge_job(&world.tenant, &state, &BlocksToMerge { level, blocks }).await.unwrap()
+            );
             assert_eq!(world.state().await.covered, state.covered);
             check(&world.answers().await, &before, "after a merge");
         }
@@ -81,7 +83,7 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
     }
     let before = world.answers().await;
     let state = world.state().await;
-    assert!(world.compactor.run_job(&world.tenant, &state, &Job { level: 1, blocks }).await.unwrap());
+    assert!(world.compactor.run_merge_job(&world.tenant, &state, &BlocksToMerge { level: 1, blocks }).await.unwrap());
     let state = world.state().await;
     assert_eq!(Vec::from_iter(state.blocks.values().map(|block| block.partitions.len())), [1]);
     check(&world.answers().await, &before, "after a merge");
@@ -138,16 +140,16 @@ async fn what_two_ingesters_stored_is_kept_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failure_at_any_write_loses_and_doubles_nothing() {
     let mut rng = seeded_rng("a_failure_at_any_write_loses_and_doubles_nothing");
-    for (operation, writes) in [(Operation::Put, 8), (Operation::Create, 1)] {
+    for (operation, writes) in [(StorageOperation::Put, 8), (StorageOperation::Create, 1)] {
         for skip in 0..writes {
-            for fault in [Fault::Fail, Fault::LoseAnswer] {
+            for fault in [StorageFault::Fail, StorageFault::LoseAnswer] {
                 let world = World::new(1 << 30);
                 for _ in 0..3 {
                     world.add(random_block(&mut rng), 0).await;
                 }
                 let before = world.answers().await;
-                let times = if operation == Operation::Create { 5 } else { 1 };
-                world.faults.plan(operation, "", skip, times, fault.clone());
+                let times = if operation == StorageOperation::Create { 5 } else { 1 };
+                world.faults.inject_for_keys(operation, "", skip, times, fault.clone());
                 // This may fail, or discover that the commit succeeded after all.
                 let _ = world.compactor.compact_tenant(&world.tenant).await;
                 world.faults.clear();
@@ -163,13 +165,13 @@ async fn a_failure_at_any_write_loses_and_doubles_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_merge_dropped_at_any_write_loses_and_doubles_nothing() {
     let mut rng = seeded_rng("a_merge_dropped_at_any_write_loses_and_doubles_nothing");
-    for (operation, skip) in (0..8).map(|skip| (Operation::Put, skip)).chain([(Operation::Create, 0)]) {
+    for (operation, skip) in (0..8).map(|skip| (StorageOperation::Put, skip)).chain([(StorageOperation::Create, 0)]) {
         let world = World::new(1 << 30);
         for _ in 0..3 {
             world.add(random_block(&mut rng), 0).await;
         }
         let before = world.answers().await;
-        world.faults.plan(operation, "", skip, 1, Fault::Hang);
+        world.faults.inject_for_keys(operation, "", skip, 1, StorageFault::Hang);
         // The paused clock advances only when the merge hangs.
         let dropped = tokio::time::timeout(Duration::from_secs(1), world.compactor.compact_tenant(&world.tenant)).await;
         assert!(dropped.is_err(), "{operation:?} {skip} hangs");
@@ -190,9 +192,9 @@ async fn a_lost_race_deletes_nothing() {
     let before = world.answers().await;
     let old = world.state().await;
     let ids: Vec<_> = old.blocks.keys().copied().collect();
-    let job = |blocks: &[flamelake_catalog::Ulid]| Job { level: 1, blocks: blocks.to_vec() };
-    assert!(world.compactor.run_job(&world.tenant, &old, &job(&ids[..2])).await.unwrap());
-    assert!(!world.compactor.run_job(&world.tenant, &old, &job(&ids[1..])).await.unwrap());
+    let job = |blocks: &[flamelake_catalog::Ulid]| BlocksToMerge { level: 1, blocks: blocks.to_vec() };
+    assert!(world.compactor.run_merge_job(&world.tenant, &old, &job(&ids[..2])).await.unwrap());
+    assert!(!world.compactor.run_merge_job(&world.tenant, &old, &job(&ids[1..])).await.unwrap());
     check(&world.answers().await, &before, "after a merge");
     assert_eq!(world.state().await.blocks.len(), 2);
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flamelake_block::meta::{BlockMeta, LogRange, with_checksum};
+use flamelake_block::meta::{BlockMeta, LogRange, add_checksum_to_json};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Ulid, delete_objects};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::seeded_rng;
@@ -16,11 +16,11 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let world = World::new(1 << 30);
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_mark(log));
-    catalog.commit(&world.tenant, Commit::for_marks(&marks, &[])).await.unwrap();
+    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_open_log_mark(log));
+    catalog.commit(&world.tenant, Commit::for_open_log_marks(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
-    world.compactor.clean_all().await;
-    assert_eq!(world.state().await.marked_ingesters(), Some(["forgotten", "one"].into()));
+    world.compactor.clean_up_all_tenants().await;
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some(["forgotten", "one"].into()));
 }
 
 #[tokio::test]
@@ -30,11 +30,11 @@ async fn lost_marks_count_until_every_ingester_has_answered() {
     world.advance(Duration::from_secs(3600));
     world.lose_catalog().await;
     world.ingester.is_dead.store(true, Ordering::Relaxed);
-    world.compactor.clean_all().await;
-    assert_eq!(world.state().await.marked_ingesters(), None);
+    world.compactor.clean_up_all_tenants().await;
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), None);
     world.ingester.is_dead.store(false, Ordering::Relaxed);
-    world.compactor.clean_all().await;
-    assert_eq!(world.state().await.marked_ingesters(), Some([].into()));
+    world.compactor.clean_up_all_tenants().await;
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some([].into()));
 }
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn a_watermark_goes_when_nothing_else_of_its_ingester_is_left() {
     let covered = ["one/A", "gone/A", "recovering/A"].map(|log| (log.to_owned(), (0, 5))).into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
     world.bucket.put("log/recovering/A/00000000000000000005", "rows".into()).await.unwrap();
-    world.compactor.clean_all().await;
+    world.compactor.clean_up_all_tenants().await;
     assert_eq!(world.state().await.covered.keys().collect::<Vec<_>>(), ["one/A", "recovering/A"]);
 }
 
@@ -52,9 +52,13 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let folder = delete_objects::folder(&world.tenant);
+    let folder = delete_objects::deletes_folder(&world.tenant);
     let id = Ulid::from_parts(1, 1);
-    world.bucket.put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED), "{".into()).await.unwrap();
+    world
+        .bucket
+        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_FILE_PREFIX), "{".into())
+        .await
+        .unwrap();
     world.catalog.drop_old_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX).await.unwrap();
     assert_eq!(world.state().await.watermark("gone/A"), 5);
 }
@@ -64,11 +68,15 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let folder = delete_objects::folder(&world.tenant);
+    let folder = delete_objects::deletes_folder(&world.tenant);
     let id = Ulid::from_parts(1000, 1);
     let block = BlockMeta { log_ranges: vec![LogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
-    let record = with_checksum(&serde_json::to_vec(&delete_objects::EmptiedBlock::new(&block, id)).unwrap());
-    world.bucket.put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED), record.into()).await.unwrap();
+    let record = add_checksum_to_json(&serde_json::to_vec(&delete_objects::EmptiedBlock::new(&block, id)).unwrap());
+    world
+        .bucket
+        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_FILE_PREFIX), record.into())
+        .await
+        .unwrap();
     for (expired_ms, watermark) in [(1000, 5), (1001, 0)] {
         let state = world.state().await;
         world.catalog.drop_old_watermarks(&world.tenant, &state, &["one"].into(), expired_ms).await.unwrap();

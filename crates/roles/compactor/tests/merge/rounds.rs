@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, Ownership};
+use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, TenantOwnership};
 use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::TenantId;
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 use flamelake_wire::deletes::DeleteState;
 
@@ -25,7 +25,7 @@ struct Switches {
     is_retention_short: AtomicBool,
 }
 
-impl Ownership for Switches {
+impl TenantOwnership for Switches {
     fn owns(&self, _: &TenantId) -> bool {
         self.is_ready() && !self.is_owned_by_another.load(Ordering::Relaxed)
     }
@@ -77,8 +77,8 @@ impl Owner {
         let before = dollars();
         for minute in 0..minutes {
             if minute % 15 == 0 {
-                self.compactor.clean_all().await;
-                self.compactor.delete_round(true).await;
+                self.compactor.clean_up_all_tenants().await;
+                self.compactor.run_delete_round(true).await;
             }
             self.compactor.compact_all().await;
             self.world.advance(Duration::from_secs(60));
@@ -151,7 +151,7 @@ async fn a_grace_period_begins_with_a_shorter_retention_and_again_after_a_longer
     owner.pass(47 * HOUR).await;
     // The first attempt to delete the stored progress of the grace period fails. It must be retried, or a later owner would resume that
     // grace period.
-    owner.world.faults.next(Operation::Delete, 1, Fault::Fail);
+    owner.world.faults.inject_next(StorageOperation::Delete, 1, StorageFault::Fail);
     owner.shorten_retention(false);
     owner.pass(30).await;
     assert!(owner.world.bucket.list("tenants/t/grace/").await.unwrap().is_empty());
@@ -193,7 +193,7 @@ async fn the_owner_completes_a_delete_that_another_process_has_accepted() {
         owner.pass(2 * DAY).await;
         let world = &owner.world;
         if !has_notice {
-            world.faults.plan(Operation::Put, "pending-deletes", 0, 1, Fault::Fail);
+            world.faults.inject_for_keys(StorageOperation::Put, "pending-deletes", 0, 1, StorageFault::Fail);
         }
         let request = DeleteRequest::parse(r#"{service_name=~".+"}"#, None, None, None).unwrap();
         world.compactor.create_delete(&world.tenant, &request).await.unwrap();
@@ -233,12 +233,12 @@ async fn blocks_are_destroyed_together_and_their_descriptions_first() {
     world.merge_all().await;
     world.advance(Duration::from_secs(3 * 3600));
     let all = files(world).await;
-    world.faults.plan(Operation::Delete, "block.json", 2, 1, Fault::Fail);
-    owner.compactor.clean_all().await;
+    world.faults.inject_for_keys(StorageOperation::Delete, "block.json", 2, 1, StorageFault::Fail);
+    owner.compactor.clean_up_all_tenants().await;
     let tables = |keys: &[String]| keys.iter().filter(|key| !key.ends_with("block.json")).count();
     assert_eq!(tables(&files(world).await), tables(&all), "no other file may be deleted while a block.json remains");
     let before = world.requests("delete");
-    owner.compactor.clean_all().await;
+    owner.compactor.clean_up_all_tenants().await;
     assert_eq!(world.requests("delete") - before, 2);
     let live = world.state().await.blocks.keys().next().unwrap().to_string();
     assert!(files(world).await.iter().all(|key| key.contains(&live)));

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
 use flamelake_compactor::{
-    Compactor, CompactorConfig, CompactorPosition, DeleteRequest, Job, Ownership, OwnsAll, Task,
+    BlocksToMerge, Compactor, CompactorConfig, CompactorPosition, DeleteRequest, MergeTask, OwnsAllTenants,
+    TenantOwnership,
 };
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 
 use crate::check;
@@ -40,14 +41,14 @@ pub(crate) async fn world_with_blocks(blocks: &[Vec<Rows>]) -> World {
 }
 
 /// A compactor that divides the services among 8 shards.
-fn compactor(world: &World, ownership: impl Ownership + 'static) -> Compactor {
+fn compactor(world: &World, ownership: impl TenantOwnership + 'static) -> Compactor {
     let config = CompactorConfig { block_services_max: 12, blocks_per_merge_max: 2, ..CompactorConfig::default() };
     let limits = Limits { retention_period: Duration::from_secs(86_400), ..Limits::default() };
     world.another_compactor(config, Arc::new(ownership), Arc::new(Arc::new(limits)))
 }
 
-fn split(state: &CatalogState, split_bits: u8) -> Task {
-    Task { split_bits, ..Job { level: 1, blocks: state.blocks.keys().copied().collect() }.into() }
+fn split(state: &CatalogState, split_bits: u8) -> MergeTask {
+    MergeTask { split_bits, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() }
 }
 
 fn shards(state: &CatalogState) -> Vec<Shard> {
@@ -88,7 +89,7 @@ async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
             (expected, expected == 2),
             "{common} after {minutes} minutes"
         );
-        assert_eq!((block.version, block.services()), (1, SERVICES.len()), "merged before the switch");
+        assert_eq!((block.version, block.service_count()), (1, SERVICES.len()), "merged before the switch");
     }
     check(&world.some_answers().await, &before, "after the upgrade");
 }
@@ -98,7 +99,7 @@ async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     let blocks = blocks("shards_give_the_same_answers", 3);
     let once = world_with_blocks(&blocks).await.some_answers().await;
     let world = world_with_blocks(&blocks).await;
-    let compactor = compactor(&world, OwnsAll);
+    let compactor = compactor(&world, OwnsAllTenants);
     compactor.compact_all().await;
     check(&world.some_answers().await, &once, "in shards");
     // The duplicate block arrives after the original has already been split into shards.
@@ -115,14 +116,14 @@ async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     let list = world.bucket.get("tenants/t/live/blocks.json").await.unwrap();
     let lines = serde_json::Deserializer::from_slice(&list).into_iter::<serde_json::Value>();
     let listed: Vec<String> = lines.map(|line| line.unwrap()["block"].as_str().unwrap().to_owned()).collect();
-    let with_rows = state.blocks.values().filter(|meta| meta.profiles() > 0);
+    let with_rows = state.blocks.values().filter(|meta| meta.profile_count() > 0);
     assert_eq!(listed, with_rows.map(|meta| meta.ulid.to_string()).collect::<Vec<_>>());
 }
 
 #[derive(Debug)]
 struct OneOfThree(usize);
 
-impl Ownership for OneOfThree {
+impl TenantOwnership for OneOfThree {
     fn owns(&self, _: &TenantId) -> bool {
         self.0 == 0
     }
@@ -158,14 +159,20 @@ async fn compactors_share_a_tenant_and_take_over_from_one_that_is_stuck() {
 async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_the_catalog() {
     let blocks = blocks("a_split_that_fails", 2);
     for (operation, skip) in
-        [0, 9, 10, 19].map(|skip| (Operation::Put, skip)).into_iter().chain([(Operation::Create, 0)])
+        [0, 9, 10, 19].map(|skip| (StorageOperation::Put, skip)).into_iter().chain([(StorageOperation::Create, 0)])
     {
         let world = world_with_blocks(&blocks).await;
         let state = world.state().await;
         let before = world.some_answers().await;
-        world.faults.plan(operation, "", skip, if operation == Operation::Put { 1 } else { 5 }, Fault::Fail);
+        world.faults.inject_for_keys(
+            operation,
+            "",
+            skip,
+            if operation == StorageOperation::Put { 1 } else { 5 },
+            StorageFault::Fail,
+        );
         assert!(
-            world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
+            world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
             "{operation:?} {skip}"
         );
         world.faults.clear();
@@ -190,7 +197,7 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     world.upgrade().await;
     let state = world.state().await;
     let before = world.answers().await;
-    assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
+    assert!(world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
         let repaired = world.state().await;
@@ -212,16 +219,16 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
         let old = world.state().await;
         let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
         if splits_before {
-            assert!(world.compactor.run_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(world.compactor.run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
-        world.compactor.work_on_deletes(&world.tenant).await.unwrap();
+        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
         if splits_after {
-            assert!(!world.compactor.run_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(!world.compactor.run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
         world.lose_catalog().await;
         world.advance(LONG);
         // After the repair, the shards of the late split can be live for a moment. The delete finds them through their source blocks.
-        world.compactor.work_on_deletes(&world.tenant).await.unwrap();
+        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
         check(&world.some_answers().await, &expected, "without the catalog");
         finish(&world, status.id).await;
         expect_no_garbage(&world).await;
@@ -233,20 +240,20 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
-    assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
+    assert!(world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
     let status = world.compactor.create_delete(&world.tenant, &request).await.unwrap();
-    world.compactor.work_on_deletes(&world.tenant).await.unwrap();
+    world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
     world.lose_catalog().await;
     assert_eq!(shards(&*world.state().await), [second], "the sources still have files, and do not come back");
     finish(&world, status.id).await;
 
-    let compactor = compactor(&world, OwnsAll);
+    let compactor = compactor(&world, OwnsAllTenants);
     for live in [1, 1, 0] {
-        compactor.clean_all().await;
+        compactor.clean_up_all_tenants().await;
         assert_eq!(world.state().await.blocks.len(), live, "the grace period is two days");
         world.advance(LONG);
     }

@@ -6,25 +6,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterAdminApi, Member, SingleIngester};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SingleIngester};
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome};
-use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, Ownership, OwnsAll};
+use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants, TenantOwnership};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
-    ExemplarKind, FunctionMatch, FunctionSeriesQuery, GoPgo, PartialQuery, PartialResult, SampleFilter, Selection,
-    TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult, SampleFilter,
+    Selection, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome};
+use flamelake_model::top_k::{GlobalTopK, TopKOutcome, TopKRequest};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
-use flamelake_object_storage::faulty::{Faults, FaultyStore};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
-use flamelake_query_engine::{Merger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::FrameBuilder;
@@ -41,7 +41,7 @@ const SPAN: u64 = 1;
 pub(crate) struct World {
     pub(crate) tenant: TenantId,
     pub(crate) bucket: Bucket,
-    pub(crate) faults: Faults,
+    pub(crate) faults: StorageFaults,
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) ingester: Arc<FakeIngester>,
     /// The compactor's own catalog store, which tracks the grace period of each block.
@@ -143,21 +143,24 @@ pub(crate) fn remove_matching_rows(block: &[Rows], kind: &str, pod: &str, range:
 
 impl World {
     pub(crate) fn new(memory_bytes_max: u64) -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let clock = OffsetClock { by: Arc::default(), system: SystemClock::shared() };
         let ingester: Arc<FakeIngester> = Arc::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let registry = Registry::new();
-        let bucket =
-            Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::new(SystemClock::shared(), &registry))
-                .with_soft_delete();
+        let bucket = Bucket::from_store(
+            Arc::new(store),
+            RetryPolicy::single_attempt(),
+            BucketDeps::new(SystemClock::shared(), &registry),
+        )
+        .with_soft_delete();
         let config = CompactorConfig { memory_bytes_max: ByteSize(memory_bytes_max), ..CompactorConfig::default() };
         let catalog = Arc::new(catalog(&bucket, &clock));
         let deps = CompactorDeps {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
-            ownership: Arc::new(OwnsAll),
-            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(Member {
+            ownership: Arc::new(OwnsAllTenants),
+            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
                 name: "one".to_owned(),
                 api: Arc::clone(&ingester) as _,
             })),
@@ -182,16 +185,21 @@ impl World {
     /// Creates another compactor in a cluster in which all members can read the catalog format stored in `format`.
     pub(crate) fn compactor_with_cluster_format(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
-        let catalog =
-            catalog(&self.bucket, &self.clock).with_members(move || Some(format.load(Ordering::Relaxed)), drop);
-        self.compactor_on(catalog, CompactorConfig::default(), Arc::new(OwnsAll), Arc::new(Arc::new(Limits::default())))
+        let catalog = catalog(&self.bucket, &self.clock)
+            .with_cluster_format_callbacks(move || Some(format.load(Ordering::Relaxed)), drop);
+        self.compactor_on(
+            catalog,
+            CompactorConfig::default(),
+            Arc::new(OwnsAllTenants),
+            Arc::new(Arc::new(Limits::default())),
+        )
     }
 
     /// Creates a second compactor that behaves like a separate process: it shares only the bucket and the clock with the first.
     pub(crate) fn another_compactor(
         &self,
         config: CompactorConfig,
-        ownership: Arc<dyn Ownership>,
+        ownership: Arc<dyn TenantOwnership>,
         limits: Arc<dyn LimitsSource>,
     ) -> Compactor {
         self.compactor_on(catalog(&self.bucket, &self.clock), config, ownership, limits)
@@ -201,10 +209,10 @@ impl World {
         &self,
         catalog: CatalogStore,
         config: CompactorConfig,
-        ownership: Arc<dyn Ownership>,
+        ownership: Arc<dyn TenantOwnership>,
         limits: Arc<dyn LimitsSource>,
     ) -> Compactor {
-        let ingester = Member { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
+        let ingester = ClusterMemberHandle { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
         let deps = CompactorDeps {
             bucket: self.bucket.clone(),
             catalog: Arc::new(catalog),
@@ -224,7 +232,7 @@ impl World {
     /// Advances the clock and deletes the files that are no longer needed.
     pub(crate) async fn sweep_after(&self, time: Duration) {
         self.advance(time);
-        self.catalog.sweep(&self.tenant).await.unwrap();
+        self.catalog.sweep_garbage(&self.tenant).await.unwrap();
     }
 
     /// Deletes every object of the catalog, and returns them.
@@ -276,7 +284,7 @@ impl World {
 
     /// Moves the tenant's catalog to format 2.
     pub(crate) async fn upgrade(&self) {
-        self.catalog.upgrade(&self.tenant).await.unwrap();
+        self.catalog.upgrade_to_format_2(&self.tenant).await.unwrap();
     }
 
     /// Commits a block of these rows, which covers the next ten log rows.
@@ -311,8 +319,8 @@ impl World {
     pub(crate) async fn merge_all(&self) {
         let state = self.state().await;
         let level = state.blocks.values().map(|block| block.level).max().unwrap() + 1;
-        let job = Job { level, blocks: state.blocks.keys().copied().collect() };
-        assert!(self.compactor.run_job(&self.tenant, &state, &job).await.unwrap());
+        let job = BlocksToMerge { level, blocks: state.blocks.keys().copied().collect() };
+        assert!(self.compactor.run_merge_job(&self.tenant, &state, &job).await.unwrap());
         assert_eq!(self.state().await.blocks.len(), 1);
     }
 
@@ -335,7 +343,7 @@ impl World {
         }
         let mut lines = Vec::new();
         for (number, query) in queries.into_iter().enumerate() {
-            let mut merger = Merger::new(&query, u64::MAX);
+            let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
             for reader in &readers {
                 merger.add(execute(reader, &query).await.unwrap()).unwrap();
             }
@@ -388,14 +396,14 @@ fn random_profiles(service: &str, rng: &mut StdRng) -> Vec<Profile> {
 fn partition(rows: &Rows) -> PartitionRows {
     let stacks = rows.profiles.iter().flat_map(|profile| &profile.samples).map(|(stack, _, _)| stack.as_str());
     let distinct: std::collections::BTreeSet<&str> = stacks.collect();
-    let mut frame = FrameBuilder::cpu(rows.service).group(&[]);
+    let mut frame = FrameBuilder::cpu(rows.service).start_series(&[]);
     for stack in &distinct {
         frame = frame.stack(stack, &[1]);
     }
     let frame = frame.build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern(&frame, &mut ids);
+    table.intern_frame(&frame, &mut ids);
     let stack_names = |stack: u32| {
         let locations = frame.stack(stack).iter().rev();
         let lines = locations.flat_map(|at| frame.location_lines(&frame.locations[*at as usize]).iter().rev());
@@ -461,12 +469,12 @@ fn queries() -> Vec<PartialQuery> {
             all.push(PartialQuery::TreeSet {
                 selection: selection(),
                 filter: filter.clone(),
-                demand: Demand::default(),
+                demand: TopKRequest::default(),
             });
             all.push(PartialQuery::FunctionSums {
                 selection: selection(),
                 filter: filter.clone(),
-                functions: FunctionMatch::All,
+                functions: FunctionSelector::All,
             });
             all.push(PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None, shown: None });
             all.push(PartialQuery::TimeSeries(TimeSeriesQuery {
@@ -477,7 +485,7 @@ fn queries() -> Vec<PartialQuery> {
                 exemplars: ExemplarKind::Individual,
             }));
             // The long step gives so few buckets that rollups may be used.
-            for (step_ms, functions) in [(10_000, FunctionMatch::All), (600_000, named(&["f1", "f2"]))] {
+            for (step_ms, functions) in [(10_000, FunctionSelector::All), (600_000, named(&["f1", "f2"]))] {
                 all.push(PartialQuery::FunctionSeries(FunctionSeriesQuery {
                     selection: selection(),
                     filter: filter.clone(),
@@ -487,21 +495,21 @@ fn queries() -> Vec<PartialQuery> {
                 }));
             }
         }
-        let go_pgo = Some(GoPgo { keep_locations: 2, aggregate_callees: true });
+        let go_pgo = Some(GoPgoOptions { keep_locations: 2, aggregate_callees: true });
         all.push(PartialQuery::Pprof { selection: selection(), filter: SampleFilter::default(), go_pgo, shown: None });
     }
     all
 }
 
-fn named(names: &[&str]) -> FunctionMatch {
-    FunctionMatch::Names(names.iter().map(|name| (*name).to_owned()).collect())
+fn named(names: &[&str]) -> FunctionSelector {
+    FunctionSelector::Names(names.iter().map(|name| (*name).to_owned()).collect())
 }
 
 fn text(result: PartialResult) -> Vec<String> {
     match result {
-        PartialResult::Tree(tree) => tree.stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
+        PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &Demand::default());
+            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &TopKRequest::default());
             let TopKOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }

@@ -18,7 +18,7 @@ struct Harness {
 impl Harness {
     fn new(series_max: usize, services_max: usize) -> Self {
         let clock = FakeClock::default();
-        let active = ActiveSeries::new(clock.shared(), flamelake_model::TenantLives::default());
+        let active = ActiveSeries::new(clock.to_shared_clock(), flamelake_model::TenantLives::default());
         Self { clock, active, tenant: TenantId::anonymous(), limits: SeriesLimits { series_max, services_max } }
     }
 
@@ -80,7 +80,7 @@ fn a_refusal_names_the_label_with_the_most_values() {
          most values is request (7)"
     );
     let refused = harness.admit(&series("c", "pod", 0..1)).unwrap_err();
-    assert_eq!(refused.reason(), Some(Reason::ServiceLimit));
+    assert_eq!(refused.reason(), Some(DiscardReason::ServiceLimit));
     assert!(
         refused
             .to_string()

@@ -3,13 +3,17 @@
 use std::collections::HashMap;
 
 use flamelake_analysis::moment::parse_moment_ns;
-use flamelake_formats::{AppName, Format, RequestParams, declared_format, is_average};
+use flamelake_formats::{AppName, Format, IngestQueryParams, declared_format, is_average_aggregation};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
 
 /// Returns the parameters and the declared format. Only an invalid `name` is an error; other parameters fall back to defaults.
-pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(RequestParams, Option<Format>), String> {
+pub(crate) fn parse(
+    query: &str,
+    content_type: &str,
+    now_ns: i64,
+) -> Result<(IngestQueryParams, Option<Format>), String> {
     let mut values: HashMap<String, String> = HashMap::new();
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
         values.entry(key.into_owned()).or_insert_with(|| value.into_owned());
@@ -24,7 +28,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
     let from_ns = time("from").unwrap_or(now_ns);
     // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.
     let until_ns = time("from").and(time("until")).unwrap_or(from_ns);
-    let source = RequestParams {
+    let source = IngestQueryParams {
         app: AppName::parse(get("name"))?,
         from_ns,
         until_ns,
@@ -39,7 +43,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
 /// Whether the client declares that its values are averaged over time instead of added up.
 pub(crate) fn declares_average(query: &str) -> bool {
     let declared = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "aggregationType");
-    declared.is_some_and(|(_, aggregation)| is_average(&aggregation))
+    declared.is_some_and(|(_, aggregation)| is_average_aggregation(&aggregation))
 }
 
 /// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.
@@ -128,7 +132,7 @@ mod tests {
     #[test]
     fn fuzz_query() {
         let corpus = [b"name=a.cpu{b=c}&from=now-1h&until=1795359600&sampleRate=100&format=tree".to_vec()];
-        flamelake_testkit::fuzz::run("query", &corpus, |input| {
+        flamelake_testkit::fuzz::fuzz_with_mutations("query", &corpus, |input| {
             let text = String::from_utf8_lossy(input);
             let _ = parse(&text, &text, 7);
         });

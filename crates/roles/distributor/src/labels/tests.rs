@@ -14,7 +14,7 @@ fn with(more: &[(&str, &str)]) -> LabelPairs {
 }
 
 #[track_caller]
-fn refused(labels: &[(String, String)], reason: Reason, text: &str) {
+fn refused(labels: &[(String, String)], reason: DiscardReason, text: &str) {
     let error = check(labels, LIMITS).unwrap_err();
     assert_eq!(error.reason(), Some(reason));
     assert_eq!(error.to_string(), text);
@@ -22,7 +22,7 @@ fn refused(labels: &[(String, String)], reason: Reason, text: &str) {
 
 #[test]
 fn no_labels() {
-    refused(&[], Reason::MissingLabels, "error at least one label pair is required per profile");
+    refused(&[], DiscardReason::MissingLabels, "error at least one label pair is required per profile");
 }
 
 #[test]
@@ -32,25 +32,25 @@ fn thirty_labels_pass_and_one_more_fails() {
     check(&with(&more[..28]), LIMITS).unwrap();
     let labels = with(&more);
     let text = format!("profile series '{}' has 31 label names; limit 30", show(&labels));
-    refused(&labels, Reason::MaxLabelNamesPerSeries, &text);
+    refused(&labels, DiscardReason::MaxLabelNamesPerSeries, &text);
 }
 
 #[test]
 fn zero_labels_allowed_is_not_unlimited() {
     let none = LabelLimits { names_max: 0, ..LIMITS };
-    assert_eq!(check(&own(&BASE), none).unwrap_err().reason(), Some(Reason::MaxLabelNamesPerSeries));
+    assert_eq!(check(&own(&BASE), none).unwrap_err().reason(), Some(DiscardReason::MaxLabelNamesPerSeries));
 }
 
 #[test]
 fn the_name_is_mandatory() {
     let text = r#"invalid labels '{service_name="s"}' with error: invalid metric name"#;
-    refused(&own(&[("service_name", "s")]), Reason::InvalidLabels, text);
+    refused(&own(&[("service_name", "s")]), DiscardReason::InvalidLabels, text);
 }
 
 #[test]
 fn the_service_name_is_mandatory() {
     let text = r#"invalid labels '{__name__="cpu"}' with error: service name is not provided"#;
-    refused(&own(&[("__name__", "cpu")]), Reason::MissingLabels, text);
+    refused(&own(&[("__name__", "cpu")]), DiscardReason::MissingLabels, text);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn name_length() {
     check(&with(&[(&fits, "v")]), LIMITS).unwrap();
     let labels = with(&[(&too_long, "v")]);
     let text = format!("profile with labels '{}' has label name too long: '{too_long}'", show(&labels));
-    refused(&labels, Reason::LabelNameTooLong, &text);
+    refused(&labels, DiscardReason::LabelNameTooLong, &text);
 }
 
 #[test]
@@ -70,19 +70,19 @@ fn value_length() {
     check(&with(&[("n", &fits)]), LIMITS).unwrap();
     let labels = with(&[("n", &too_long)]);
     let text = format!("profile with labels '{}' has label value too long: '{too_long}'", show(&labels));
-    refused(&labels, Reason::LabelValueTooLong, &text);
+    refused(&labels, DiscardReason::LabelValueTooLong, &text);
 }
 
 #[test]
 fn an_empty_name() {
     let labels = with(&[("", "v")]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(Reason::InvalidLabels));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::InvalidLabels));
 }
 
 #[test]
 fn equal_names_even_with_equal_values() {
     let text = r#"profile with labels '{__name__="process_cpu", a="1", a="1", service_name="s"}' has duplicate label name: 'a'"#;
-    refused(&with(&[("a", "1"), ("a", "1")]), Reason::DuplicateLabelNames, text);
+    refused(&with(&[("a", "1"), ("a", "1")]), DiscardReason::DuplicateLabelNames, text);
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn the_first_bad_label_in_sort_order_decides() {
     let long = "v".repeat(2049);
     let long_name = "b".repeat(1025);
     let labels = with(&[("a", &long), (&long_name, "v")]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(Reason::LabelValueTooLong));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::LabelValueTooLong));
     let labels = with(&[("a", "1"), ("a", "1"), ("b", &long)]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(Reason::DuplicateLabelNames));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::DuplicateLabelNames));
 }
 
 #[test]
@@ -155,9 +155,9 @@ fn names_are_made_as_prometheus_of_old_wants_them() {
     assert_eq!(sanitized(&[("k8s.pod.name", "1")]).unwrap(), format!("1 {base} k8s_pod_name=1 service_name=s"));
     assert_eq!(sanitized(&[("a.b", "1"), ("a_b", "1")]).unwrap(), format!("1 {base} a_b=1 service_name=s"));
     let reason = |more: &[(&str, &str)]| sanitized(more).unwrap_err().reason();
-    assert_eq!(reason(&[("a.b", "1"), ("a_b", "2")]), Some(Reason::DuplicateLabelNames));
+    assert_eq!(reason(&[("a.b", "1"), ("a_b", "2")]), Some(DiscardReason::DuplicateLabelNames));
     for bad in ["ä", "a b", "0a", "a-b"] {
-        assert_eq!(reason(&[(bad, "1")]), Some(Reason::InvalidLabels), "{bad}");
+        assert_eq!(reason(&[(bad, "1")]), Some(DiscardReason::InvalidLabels), "{bad}");
     }
 }
 

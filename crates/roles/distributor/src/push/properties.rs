@@ -31,7 +31,7 @@ fn profile(samples: &[Sample]) -> Vec<u8> {
                 }
             })
         })
-        .plain()
+        .encode_uncompressed()
 }
 
 /// Computes the expected sum of values for each pod and stack.

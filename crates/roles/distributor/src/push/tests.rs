@@ -11,14 +11,15 @@ use flamelake_api::push::v1::PushRequest;
 use flamelake_api::roles::{AppendFrame, AppendRequest, IngesterAppendApi};
 use flamelake_config::{FromText, Limits};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_testkit::profile::gzip;
 use flamelake_testkit::{FakeClock, ProfileBuilder};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::{
-    Content, Distributor, DistributorConfig, DistributorDeps, Distributors, PushBatch, PushSeries, RawProfile,
+    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    UnvalidatedProfile,
 };
 
 pub(super) const NOW: i64 = 1_795_359_600_000_000_000;
@@ -28,7 +29,7 @@ const MINUTE: i64 = 60_000_000_000;
 /// Records the frames that it receives. It refuses those of the service `refuse`, or all of them while `down` is set.
 #[derive(Debug, Default)]
 struct Ingester {
-    frames: Mutex<Vec<Frame>>,
+    frames: Mutex<Vec<ProfileFrame>>,
     down: Mutex<Option<StatusError>>,
     silent: bool,
 }
@@ -43,7 +44,7 @@ impl IngesterAppendApi for Ingester {
             return Err(error);
         }
         let store = |frame: AppendFrame| {
-            let frame = Frame::decode(&frame.encoded).expect("a frame that decodes");
+            let frame = ProfileFrame::decode(&frame.encoded).expect("a frame that decodes");
             if frame.strings.get(frame.service_name) == "refuse" {
                 return Err(StatusError::resource_exhausted("the head is full"));
             }
@@ -84,10 +85,10 @@ impl Harness {
         let ingester = Arc::new(ingester);
         let deps = DistributorDeps {
             source_maps: None,
-            clock: clock.shared(),
+            clock: clock.to_shared_clock(),
             limits: Arc::new(Arc::new(limits)),
             ingester: Arc::clone(&ingester) as Arc<dyn IngesterAppendApi>,
-            distributors: Distributors::alone(),
+            distributors: DistributorCount::single(),
             registry: registry.clone(),
         };
         let distributor = Distributor::new(config, deps);
@@ -114,7 +115,7 @@ impl Harness {
         (text.to_owned(), self.discarded())
     }
 
-    pub(super) fn frames(&self) -> Vec<Frame> {
+    pub(super) fn frames(&self) -> Vec<ProfileFrame> {
         self.ingester.frames.lock().clone()
     }
 
@@ -136,7 +137,7 @@ fn with_labels(labels: &[(&str, &str)], pprofs: Vec<Vec<u8>>) -> PushSeries {
         labels: labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect(),
         profiles: pprofs
             .into_iter()
-            .map(|p| RawProfile { content: Content::Pprof(p.into()), id: String::new() })
+            .map(|p| UnvalidatedProfile { content: ProfileContent::Pprof(p.into()), id: String::new() })
             .collect(),
     }
 }
@@ -150,10 +151,10 @@ fn cpu() -> ProfileBuilder {
 }
 
 fn good() -> Vec<u8> {
-    cpu().folded("main;a 1").gzip()
+    cpu().folded_stacks("main;a 1").gzip()
 }
 
-fn labels(frame: &Frame, group: usize) -> String {
+fn labels(frame: &ProfileFrame, group: usize) -> String {
     let text = |(name, value): &(u32, u32)| format!("{}={}", frame.strings.get(*name), frame.strings.get(*value));
     frame.groups[group].labels.iter().map(text).collect::<Vec<_>>().join(" ")
 }
@@ -173,7 +174,7 @@ async fn a_profile_becomes_a_frame() {
 #[tokio::test]
 async fn gzip_and_plain_are_one() {
     let harness = Harness::new();
-    harness.push_one(cpu().folded("main;a 1").plain()).await.unwrap();
+    harness.push_one(cpu().folded_stacks("main;a 1").encode_uncompressed()).await.unwrap();
     harness.push_one(good()).await.unwrap();
     let [plain, zipped] = harness.frames().try_into().unwrap();
     assert_eq!(plain, zipped, "the frames must be equal, including their ids");
@@ -184,7 +185,7 @@ async fn samples_are_split_by_their_labels() {
     let harness = Harness::new();
     let profile = cpu()
         .sample("main;a", &[1], |s| {
-            s.label("pod", "x").number("bytes", 7);
+            s.label("pod", "x").numeric_label("bytes", 7);
         })
         .sample("main;b", &[2], |s| {
             s.label("service_name", "loses").span(0x0102);
@@ -221,7 +222,7 @@ async fn a_missing_service_name_is_set() {
 #[tokio::test]
 async fn a_profile_without_samples_is_a_success_that_stores_no_samples() {
     let harness = Harness::new();
-    harness.push_one(cpu().folded("main;a 0\nmain;b -1").gzip()).await.unwrap();
+    harness.push_one(cpu().folded_stacks("main;a 0\nmain;b -1").gzip()).await.unwrap();
     harness.push_one(cpu().gzip()).await.unwrap();
     let [frame] = harness.frames().try_into().unwrap();
     assert_eq!((labels(&frame, 0), frame.sample_values), (format!("{BASE} service_name=s"), vec![]));
@@ -273,7 +274,7 @@ async fn an_ingester_that_does_not_answer_is_not_waited_for_for_ever() {
         let harness = Arc::clone(&harness);
         async move { harness.push_one(good()).await }
     });
-    harness.clock.until_sleepers(1).await;
+    harness.clock.wait_for_pending_sleeps(1).await;
     harness.clock.advance(Duration::from_secs(5));
     assert_eq!(push.await.unwrap().unwrap_err().code, ErrorCode::DeadlineExceeded);
 }
@@ -300,7 +301,7 @@ async fn both_ends_of_the_window_are_outside() {
         (-5, true),
     ] {
         let harness = Harness::new();
-        let answer = harness.push_one(cpu().folded("main 1").time_ns(time_ns).gzip()).await;
+        let answer = harness.push_one(cpu().folded_stacks("main 1").time_ns(time_ns).gzip()).await;
         assert_eq!(answer.is_ok(), inside, "{time_ns}: {answer:?}");
         if inside {
             assert_eq!(harness.frames()[0].time_ns, if time_ns > 0 { time_ns } else { NOW });
@@ -316,13 +317,13 @@ async fn a_window_can_be_switched_off() {
         limits.reject_older_than = Duration::ZERO;
         limits.retention_period = Duration::ZERO;
     });
-    harness.push_one(cpu().folded("main 1").time_ns(1).gzip()).await.unwrap();
-    assert!(harness.push_one(cpu().folded("main 1").time_ns(NOW + HOUR).gzip()).await.is_err());
+    harness.push_one(cpu().folded_stacks("main 1").time_ns(1).gzip()).await.unwrap();
+    assert!(harness.push_one(cpu().folded_stacks("main 1").time_ns(NOW + HOUR).gzip()).await.is_err());
 }
 
 #[tokio::test]
 async fn size_of_a_profile() {
-    let profile = cpu().folded("main 1").plain();
+    let profile = cpu().folded_stacks("main 1").encode_uncompressed();
     let bytes = profile.len();
     let fits = Harness::limited(|limits| limits.max_profile_size_bytes = bytes);
     fits.push_one(gzip(&profile, 1)).await.unwrap();
@@ -345,7 +346,8 @@ async fn the_parts_of_a_recording_pass_the_rate_limit_and_the_window_together() 
     let harness = Harness::limited(|limits| limits.ingestion_burst_size_mb = 0.0001);
     let recording = |id: &str| {
         let part = |hours: i64| {
-            let parts = crate::read_body("name=s", "", &"main 1".into(), &Limits::default(), NOW - hours * HOUR);
+            let parts =
+                crate::decode_ingest_body("name=s", "", &"main 1".into(), &Limits::default(), NOW - hours * HOUR);
             let mut part = parts.unwrap().remove(0);
             part.profiles[0].id = id.to_owned();
             part
@@ -363,7 +365,7 @@ async fn profiles_that_are_too_large_together_are_refused_together() {
         limits.ingestion_body_limit_mb = 1.0;
         limits.ingestion_rate_mb = 0.0;
     });
-    let big = |fill: &str| cpu().folded("main 1").extra_string(&fill.repeat(600 << 10)).gzip();
+    let big = |fill: &str| cpu().folded_stacks("main 1").unreferenced_string(&fill.repeat(600 << 10)).gzip();
     let limits = |limits: &mut Limits| {
         limits.ingestion_body_limit_mb = 1.0;
         limits.ingestion_rate_mb = 0.0;
@@ -377,7 +379,7 @@ async fn profiles_that_are_too_large_together_are_refused_together() {
 
 #[tokio::test]
 async fn number_of_samples() {
-    let two = || cpu().folded("a 1\nb 1").gzip();
+    let two = || cpu().folded_stacks("a 1\nb 1").gzip();
     Harness::limited(|limits| limits.max_profile_stacktrace_samples = 2).push_one(two()).await.unwrap();
     Harness::limited(|limits| limits.max_profile_stacktrace_samples = 0).push_one(two()).await.unwrap();
     let (_, counted) = Harness::limited(|limits| limits.max_profile_stacktrace_samples = 1).refused(two()).await;
@@ -388,7 +390,7 @@ async fn number_of_samples() {
 async fn labels_of_a_sample_count_numbers_too() {
     let two = || {
         let labelled = cpu().sample("a", &[1], |s| {
-            s.label("k", "v").number("n", 1);
+            s.label("k", "v").numeric_label("n", 1);
         });
         labelled.gzip()
     };
@@ -469,7 +471,7 @@ async fn a_profile_needs_a_name() {
 
 #[tokio::test]
 async fn the_profile_is_judged_before_its_labels() {
-    let old = cpu().folded("main 1").time_ns(NOW - 2 * HOUR).gzip();
+    let old = cpu().folded_stacks("main 1").time_ns(NOW - 2 * HOUR).gzip();
     let (_, counted) = Harness::new().refused_with(&[("service_name", "s")], old).await;
     assert_eq!(counted, "not_in_ingestion_window=1");
 }
@@ -480,7 +482,7 @@ async fn the_rate_limit_refuses_until_time_has_passed() {
         limits.ingestion_rate_mb = 1.0;
         limits.ingestion_burst_size_mb = 1.0;
     });
-    let half = || cpu().folded("main 1").extra_string(&"x".repeat(600 << 10)).gzip();
+    let half = || cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(600 << 10)).gzip();
     harness.push_one(half()).await.unwrap();
     let error = harness.push_one(half()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
@@ -497,7 +499,7 @@ async fn the_rate_is_taken_before_the_profile_is_judged() {
         limits.ingestion_rate_mb = 1.0;
         limits.ingestion_burst_size_mb = 1.0;
     });
-    let old = cpu().folded("main 1").extra_string(&"x".repeat(600 << 10)).time_ns(1).gzip();
+    let old = cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(600 << 10)).time_ns(1).gzip();
     harness.push_one(old.clone()).await.unwrap_err();
     harness.push_one(old).await.unwrap_err();
     assert_eq!(harness.discarded(), "not_in_ingestion_window=1 rate_limited=1");
@@ -511,7 +513,7 @@ async fn bytes_in_flight_are_bounded() {
         let harness = Arc::clone(&harness);
         async move { harness.push_one(good()).await }
     });
-    harness.clock.until_sleepers(1).await;
+    harness.clock.wait_for_pending_sleeps(1).await;
     let error = harness.push_one(good()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
     assert!(error.message.contains("distributor.inflight-bytes-max"), "{error}");
@@ -522,7 +524,7 @@ async fn bytes_in_flight_are_bounded() {
         let harness = Arc::clone(&harness);
         async move { harness.push_one(good()).await }
     });
-    harness.clock.until_sleepers(1).await;
+    harness.clock.wait_for_pending_sleeps(1).await;
     again.abort();
 }
 
@@ -543,7 +545,7 @@ async fn ids_are_stable_over_retries_and_apart_within_a_request() {
 async fn profiles_without_a_time_get_random_ids() {
     let harness = Harness::new();
     for _ in 0..2 {
-        harness.push_one(cpu().folded("main 1").time_ns(0).gzip()).await.unwrap();
+        harness.push_one(cpu().folded_stacks("main 1").time_ns(0).gzip()).await.unwrap();
     }
     let frames = harness.frames();
     assert_ne!(frames[0].id, frames[1].id);
@@ -559,7 +561,7 @@ async fn the_service_version_goes_into_build_ids() {
     assert!(labels_contain(frame, "service_git_ref=v1"));
 }
 
-fn labels_contain(frame: &Frame, text: &str) -> bool {
+fn labels_contain(frame: &ProfileFrame, text: &str) -> bool {
     labels(frame, 0).split(' ').any(|label| label == text)
 }
 
@@ -600,7 +602,7 @@ async fn what_sampling_drops_may_leave_its_totals() {
     let profile = cpu().sample("main;a", &[3], |s| {
         s.label("pod", "x");
     });
-    harness.push_one(profile.folded("main;b 4\nmain;c 5").gzip()).await.unwrap();
+    harness.push_one(profile.folded_stacks("main;b 4\nmain;c 5").gzip()).await.unwrap();
     let [frame] = harness.frames().try_into().unwrap();
     let base = "__name__=process_cpu __period_type__=cpu __period_unit__=nanoseconds";
     let expected = format!("{base} __sampled__=true __service_name__=s service_name=s");

@@ -1,6 +1,6 @@
 //! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
-use flamelake_api::roles::{AppendFrame, AppendRequest, AppendTargets, IngesterAppendApi, Member};
+use flamelake_api::roles::{AppendFrame, AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, FrameBuilder};
 use parking_lot::Mutex;
@@ -57,16 +57,18 @@ impl IngesterAppendApi for FakeIngester {
 struct ThreeIngesters([Arc<FakeIngester>; 3]);
 
 #[async_trait]
-impl AppendTargets for ThreeIngesters {
+impl IngestersForPushes for ThreeIngesters {
     fn for_service(
         &self,
         _: &TenantId,
         service_name: &str,
         _: usize,
         count: usize,
-    ) -> Vec<Member<dyn IngesterAppendApi>> {
-        let member =
-            |at: usize| Member { name: at.to_string(), api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi> };
+    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>> {
+        let member = |at: usize| ClusterMemberHandle {
+            name: at.to_string(),
+            api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi>,
+        };
         let mut all: Vec<_> = (0..3).map(member).collect();
         all.rotate_left(usize::from(service_name == "b"));
         all.truncate(count);
@@ -78,8 +80,8 @@ fn three(plans: [&[Fault]; 3]) -> (RoutedIngesters, [Arc<FakeIngester>; 3]) {
     let fakes = plans.map(|plan| Arc::new(FakeIngester { plan: Mutex::new(plan.to_vec()), ..FakeIngester::default() }));
     let deps = RouteDeps {
         members: Arc::new(ThreeIngesters(fakes.clone())),
-        clock: FakeClock::default().shared(),
-        distributors: Distributors::alone(),
+        clock: FakeClock::default().to_shared_clock(),
+        distributors: DistributorCount::single(),
         registry: Registry::new(),
     };
     let config = DistributorConfig { service_rate_per_shard: ByteSize(1 << 20), ..DistributorConfig::default() };
@@ -88,7 +90,7 @@ fn three(plans: [&[Fault]; 3]) -> (RoutedIngesters, [Arc<FakeIngester>; 3]) {
 
 fn frame(service: &str, number: u128) -> Bytes {
     let mut bytes = Vec::new();
-    FrameBuilder::cpu(service).id_from(number).group(&[]).stack("main", &[1]).build().encode(&mut bytes);
+    FrameBuilder::cpu(service).id_from_number(number).start_series(&[]).stack("main", &[1]).build().encode(&mut bytes);
     bytes.into()
 }
 

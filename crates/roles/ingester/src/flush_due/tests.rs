@@ -14,7 +14,7 @@ use super::*;
 use crate::append::append;
 use crate::keep_log::open_and_maintain;
 use crate::metrics::Metrics;
-use crate::{IngesterConfig, IngesterDeps, NoRing};
+use crate::{IngesterConfig, IngesterDeps, NoopRegistrar};
 
 const GIB: u64 = 1 << 30;
 
@@ -42,9 +42,9 @@ impl World {
             logs: open_log_store(&journal, &bucket, SystemClock::shared(), &registry).unwrap(),
             bucket,
             catalog: Arc::new(catalog),
-            registrar: Arc::new(NoRing),
+            registrar: Arc::new(NoopRegistrar),
             symboliser: None,
-            clock: clock.shared(),
+            clock: clock.to_shared_clock(),
             registry,
         };
         let shared =
@@ -58,7 +58,8 @@ impl World {
         let mut frames = Vec::new();
         for service in 0..services {
             self.pushes += 1;
-            let frame = FrameBuilder::cpu(&format!("s{service}")).folded("main;work 1").id_from(self.pushes);
+            let frame =
+                FrameBuilder::cpu(&format!("s{service}")).folded_stacks("main;work 1").id_from_number(self.pushes);
             let mut bytes = Vec::new();
             frame.time_ns(1).build().encode(&mut bytes);
             frames.push(bytes.into());
@@ -104,11 +105,11 @@ async fn a_full_log_flushes_the_tenants_in_its_oldest_segments() {
     let journal = world.shared.journal().unwrap();
     world.push("quiet-1", 1).await;
     world.push("quiet-2", 1).await;
-    while journal.uncovered_bytes() < LOG_BYTES_MAX / 8 * 3 {
+    while journal.unflushed_bytes() < LOG_BYTES_MAX / 8 * 3 {
         world.push("busy", 1).await;
     }
     assert_eq!(world.round().await, ["busy", "quiet-1", "quiet-2"]);
-    while journal.uncovered_bytes() <= LOG_BYTES_MAX / 2 {
+    while journal.unflushed_bytes() <= LOG_BYTES_MAX / 2 {
         world.push("busy", 1).await;
     }
     world.push("recent", 20).await;
@@ -174,7 +175,7 @@ async fn a_small_head_stops_waiting_when_it_keeps_too_much_of_the_log() {
     world.push("early", 1).await;
     world.clock.advance(world.shared.config.flush_interval);
     assert_eq!(world.round().await, ["early"]);
-    while journal.uncovered_bytes() < LOG_BYTES_MAX / 4 {
+    while journal.unflushed_bytes() < LOG_BYTES_MAX / 4 {
         world.push("busy", 1).await;
     }
     world.push("late", 1).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
-use flamelake_pprof::frame::{Frame, Group};
+use flamelake_pprof::frame::{ProfileFrame, SampleGroup};
 use flamelake_pprof::{series_fingerprint, series_labels};
 use flamelake_symbols::{SymbolSnapshot, SymbolTable};
 use hashbrown::HashMap;
@@ -58,9 +58,9 @@ impl PartitionSymbols {
 
     /// Adds the stacks of a profile to the symbol table, unless they are already in it. Then updates the memory that is counted for the
     /// table.
-    fn intern(&self, frame: &Frame, stacks: &mut Vec<u32>) {
+    fn intern(&self, frame: &ProfileFrame, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
-        table.intern(frame, stacks);
+        table.intern_frame(frame, stacks);
         let bytes = TABLE_BYTES + table.memory_bytes() as u64;
         self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
     }
@@ -126,7 +126,7 @@ impl PartitionHead {
     }
 
     /// Appends all series of a profile. Returns the number of bytes by which rows and series grew.
-    pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers) -> u64 {
+    pub(crate) fn append(&mut self, seq: u64, frame: &ProfileFrame, scratch: &mut AppendBuffers) -> u64 {
         self.revision = new_revision();
         scratch.stacks.clear();
         self.symbols.intern(frame, &mut scratch.stacks);
@@ -155,7 +155,7 @@ impl PartitionHead {
     /// Appends a profile without samples for each sample type whose values are all zero (see [`empty_profile`]). Such a profile describes
     /// the whole process, so it gets only the labels that all series of the pushed profile share.
     #[cold]
-    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers, growth: &mut u64) {
+    fn append_empty(&mut self, seq: u64, frame: &ProfileFrame, scratch: &mut AppendBuffers, growth: &mut u64) {
         let Some((first, others)) = frame.groups.split_first() else { return };
         let mut shared = first.clone();
         shared.labels.retain(|label| others.iter().all(|group| group.labels.contains(label)));
@@ -167,7 +167,7 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
-                || empty_profile::mark(&series_labels(frame, &shared, column)),
+                || empty_profile::to_empty_series_labels(&series_labels(frame, &shared, column)),
                 growth,
             );
             *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
@@ -196,7 +196,7 @@ impl PartitionHead {
 
 impl AppendBuffers {
     /// Sorts a group of samples that have the same labels, by their stack ids in the service's symbol table.
-    fn order_samples(&mut self, frame: &Frame, group: &Group) {
+    fn order_samples(&mut self, frame: &ProfileFrame, group: &SampleGroup) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
         let stack = |sample: u32| self.stacks[frame.sample_stacks[sample as usize] as usize];
@@ -206,7 +206,7 @@ impl AppendBuffers {
 
     /// Collects the non-zero values of one sample type (`column`) from the sorted samples. Returns `false` if all are zero. The samples'
     /// series then gets no profile of this sample type (docs/compatibility/ingest.md#series-and-their-types).
-    fn gather(&mut self, frame: &Frame, column: usize) -> bool {
+    fn gather(&mut self, frame: &ProfileFrame, column: usize) -> bool {
         let columns = frame.sample_types.len();
         let new = &mut self.new;
         new.clear();
@@ -237,8 +237,8 @@ impl AppendBuffers {
 
 /// Builds the profile row for one sample type of a pushed profile. The range of samples is filled in later, by the chunk that stores the
 /// row.
-fn profile_row(frame: &Frame, total: i64) -> ProfileRow {
-    let Frame { time_ns, id, duration_ns, period, .. } = *frame;
+fn profile_row(frame: &ProfileFrame, total: i64) -> ProfileRow {
+    let ProfileFrame { time_ns, id, duration_ns, period, .. } = *frame;
     ProfileRow { time_ns, id, duration_ns, period, total, samples_start: 0, samples_end: 0 }
 }
 

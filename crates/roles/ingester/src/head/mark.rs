@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flamelake_catalog::OpenMark;
+use flamelake_catalog::OpenLogMark;
 use parking_lot::Mutex;
 
 /// Tracks this ingester's marks for one tenant. A mark is the catalog entry that directs the tenant's queries to this ingester.
@@ -21,7 +21,7 @@ pub(crate) struct TenantMark {
 pub(crate) struct MarkState {
     /// The committed mark (the catalog entry that directs queries to this ingester), unless this process has begun to close it. Pushes to
     /// the log that it names need no new mark.
-    pub(crate) current: Option<OpenMark>,
+    pub(crate) current: Option<OpenLogMark>,
     /// The number of pushes in progress.
     pub(crate) pushes: usize,
     pub(crate) pushed_at: Option<Duration>,
@@ -29,7 +29,7 @@ pub(crate) struct MarkState {
     /// catalog has no marks that this process may close.
     pub(crate) review_at: Option<Duration>,
     /// The marks of other ingesters (the catalog entries that direct queries to them), as the catalog last showed them.
-    pub(crate) other_marks: BTreeSet<OpenMark>,
+    pub(crate) other_marks: BTreeSet<OpenLogMark>,
     /// When this process last found that the tenant's pushes had moved to or from another ingester.
     pub(crate) moved_at: Option<Duration>,
 }

@@ -5,7 +5,7 @@
 
 use flamelake_model::common_divisor;
 use flamelake_model::varint::VarintWriter;
-use flamelake_pprof::reader::Reader;
+use flamelake_pprof::reader::ProtobufReader;
 
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
@@ -29,7 +29,7 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
 
 /// Decodes the bytes that one call of [`pack`] has written, and appends the samples to `stacks` and `values`.
 pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
-    let mut bytes = Reader::new(bytes);
+    let mut bytes = ProtobufReader::new(bytes);
     let unit = bytes.varint().unwrap_or(1) as i64;
     let mut stack = 0_u32;
     while let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {

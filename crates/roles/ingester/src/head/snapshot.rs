@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 use hashbrown::HashMap;
@@ -147,7 +147,7 @@ impl ProfileSource for HeadSnapshot {
                 sink(batch);
             });
             if since_pause >= STEPS_BETWEEN_PAUSES {
-                pause().await;
+                yield_to_other_tasks().await;
                 since_pause = 0;
             }
         }

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use flamelake_model::{TenantId, TimestampNs};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::ProfileSource;
 use flamelake_testkit::FrameBuilder;
 
@@ -22,11 +22,11 @@ fn head() -> (Head, Arc<TenantHead>) {
     (head, tenant)
 }
 
-fn frame(service: &str, number: u128) -> Frame {
-    FrameBuilder::cpu(service).id_from(number).time_ns(1).group(&[]).stack("main;work", &[1]).build()
+fn frame(service: &str, number: u128) -> ProfileFrame {
+    FrameBuilder::cpu(service).id_from_number(number).time_ns(1).start_series(&[]).stack("main;work", &[1]).build()
 }
 
-fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[Frame]) {
+fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[ProfileFrame]) {
     tenant.apply(head, LOG, seq, frames, Duration::ZERO, &mut AppendBuffers::default());
 }
 
@@ -59,7 +59,8 @@ fn a_first_segment_that_panics_keeps_its_log() {
 async fn more_partitions_than_a_block_can_number() {
     const SERVICES: u32 = 70_000;
     let (head, tenant) = head();
-    let frames: Vec<Frame> = (0..SERVICES).map(|number| frame(&format!("s{number}"), u128::from(number) + 1)).collect();
+    let frames: Vec<ProfileFrame> =
+        (0..SERVICES).map(|number| frame(&format!("s{number}"), u128::from(number) + 1)).collect();
     apply(&head, &tenant, 2, &frames);
     let snapshot = tenant.snapshot(u64::MAX, ALWAYS, |_| 0).unwrap();
     let partitions = snapshot.partitions();
@@ -81,7 +82,7 @@ fn a_service_counts_with_its_fixed_costs_and_gives_back_the_same() {
     let (head, tenant) = head();
     // Add a base amount. The account stops at zero, so without it the test would not notice if too much were released.
     head.memory.grow(1 << 20);
-    let frames: Vec<Frame> = (1..=100).map(|number| frame(&format!("s{number}"), number)).collect();
+    let frames: Vec<ProfileFrame> = (1..=100).map(|number| frame(&format!("s{number}"), number)).collect();
     apply(&head, &tenant, 2, &frames);
     let per_service = (head.memory.used_bytes() - (1 << 20)) / 100;
     assert!((4_000..10_000).contains(&per_service), "{per_service} bytes");
@@ -103,7 +104,12 @@ fn a_replaced_symbol_table_is_released_with_its_rows() {
 fn a_service_that_never_pauses_releases_its_old_symbols_when_memory_is_short() {
     let (head, tenant) = head();
     let stacks: Vec<String> = (0..1000).map(|number| format!("main;f{number} 1")).collect();
-    apply(&head, &tenant, 2, &[FrameBuilder::cpu("api").folded(&stacks.join("\n")).id_from(1).time_ns(1).build()]);
+    apply(
+        &head,
+        &tenant,
+        2,
+        &[FrameBuilder::cpu("api").folded_stacks(&stacks.join("\n")).id_from_number(1).time_ns(1).build()],
+    );
     let before = tenant.symbol_account.bytes();
     for seq in [3, 4] {
         let flushed = tenant.close_generations();

@@ -10,22 +10,22 @@ use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::from_grpc_number;
 use flamelake_rpc::large_answers;
-use flamelake_rpc::peer::{self, Peers};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_rpc::peer::{self, PeerChannels};
+use flamelake_runtime::query_memory::MemoryReservation;
 use tonic::transport::Channel;
 
 /// An ingester in another process.
 #[derive(Clone, Debug)]
 pub struct RemoteIngester {
     address: String,
-    peers: Peers,
+    peers: PeerChannels,
 }
 
 type Answer = Result<tonic::Response<tonic::Streaming<AnswerChunk>>, tonic::Status>;
 
 impl RemoteIngester {
     /// Creates a client for the ingester at `host:port`. It connects on the first call.
-    pub fn new(address: &str, peers: Peers) -> Self {
+    pub fn new(address: &str, peers: PeerChannels) -> Self {
         Self { address: address.to_owned(), peers }
     }
 
@@ -37,23 +37,23 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.limit_whole_trees(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.limit_complete_tree_bytes(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 
     async fn assemble(&self, request: &IngesterQuery, answer: Answer) -> Result<PartialAnswer, StatusError> {
         let mut pieces = answer.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = AnswerAssembler::new(&request.query, self.peers.config().message_bytes_max.as_usize());
-        let mut charge = Charge::empty();
+        let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.push(piece)?;
             charge.set(assembler.decoded_bytes_estimate()).await;
         }
-        large_answers::run(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
+        large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }
 
     fn error(&self, status: &tonic::Status) -> StatusError {
-        peer::call_error(&format!("ingester {}", self.address), status)
+        peer::error_from_peer_status(&format!("ingester {}", self.address), status)
     }
 }
 
@@ -71,7 +71,7 @@ impl IngesterAppendApi for RemoteIngester {
         let frames = request.frames.len();
         let encoded = request.frames.into_iter().map(|frame| frame.encoded).collect();
         let message = v1::AppendRequest { tenant: request.tenant.to_string(), frames: encoded };
-        let request = peer::request(message, self.peers.config().append_timeout);
+        let request = peer::build_peer_request(message, self.peers.config().append_timeout);
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);
             // The request was never sent, so the distributor can safely try another ingester.
@@ -97,14 +97,14 @@ impl IngesterAppendApi for RemoteIngester {
 impl IngesterQueryApi for RemoteIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let request = self.limit(request);
-        let message = peer::request(v1::QueryRequest::from(&request), self.peers.config().query_timeout);
+        let message = peer::build_peer_request(v1::QueryRequest::from(&request), self.peers.config().query_timeout);
         self.assemble(&request, self.client()?.query(message).await).await
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let request = self.limit(request);
         let message = v1::QueryForRequest { ingester: missing.to_owned(), query: Some((&request).into()) };
-        let message = peer::request(message, self.peers.config().query_timeout);
+        let message = peer::build_peer_request(message, self.peers.config().query_timeout);
         self.assemble(&request, self.client()?.query_for(message).await).await
     }
 }
@@ -113,13 +113,13 @@ impl IngesterQueryApi for RemoteIngester {
 impl IngesterAdminApi for RemoteIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         let message = v1::FlushRequest { tenant: tenant.map(|tenant| tenant.to_string()).unwrap_or_default() };
-        let request = peer::request(message, self.peers.config().query_timeout);
+        let request = peer::build_peer_request(message, self.peers.config().query_timeout);
         self.client()?.flush(request).await.map_err(|status| self.error(&status))?;
         Ok(())
     }
 
     async fn purge_log(&self) -> Result<(), StatusError> {
-        let request = peer::request(v1::PurgeLogRequest {}, self.peers.config().query_timeout);
+        let request = peer::build_peer_request(v1::PurgeLogRequest {}, self.peers.config().query_timeout);
         self.client()?.purge_log(request).await.map_err(|status| self.error(&status))?;
         Ok(())
     }

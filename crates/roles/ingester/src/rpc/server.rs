@@ -7,7 +7,7 @@ use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_server::{IngesterService, IngesterServiceServer};
 use flamelake_api::flamelake::query::v1::AnswerChunk;
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
-use flamelake_api::{answer_chunks, tenant};
+use flamelake_api::{answer_chunks, parse_tenant_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
@@ -26,7 +26,7 @@ impl std::fmt::Debug for IngesterRpc {
     }
 }
 
-/// Builds the service for `flamelake_rpc::App::grpc`. It refuses messages larger than `bytes_max`.
+/// Builds the service for `flamelake_rpc::App::with_grpc_service`. It refuses messages larger than `bytes_max`.
 pub fn ingester_service(ingester: Arc<dyn IngesterApi>, bytes_max: usize) -> IngesterServiceServer<IngesterRpc> {
     IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(bytes_max)
 }
@@ -39,13 +39,13 @@ fn outcome(outcome: Result<(), StatusError>) -> v1::Outcome {
 }
 
 fn parse_tenant(text: &str) -> Result<TenantId, Status> {
-    tenant(text).map_err(|error| to_grpc_status(&error))
+    parse_tenant_id(text).map_err(|error| to_grpc_status(&error))
 }
 
 #[tonic::async_trait]
 impl IngesterService for IngesterRpc {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
-        let (request, timeout) = peer::accept(request)?;
+        let (request, timeout) = peer::accept_peer_request(request)?;
         let request = AppendRequest::new(parse_tenant(&request.tenant)?, request.frames);
         let outcomes = peer::with_deadline(timeout, self.ingester.append(request)).await?;
         Ok(Response::new(v1::AppendResponse { outcomes: outcomes.into_iter().map(outcome).collect() }))
@@ -54,32 +54,34 @@ impl IngesterService for IngesterRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::accept(request)?;
+        let (request, timeout) = peer::accept_peer_request(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
-        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        let chunks =
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     type QueryForStream = Self::QueryStream;
 
     async fn query_for(&self, request: Request<v1::QueryForRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept(request)?;
+        let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept_peer_request(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
-        let chunks = large_answers::run(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+        let chunks =
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     async fn flush(&self, request: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {
-        let (request, timeout) = peer::accept(request)?;
+        let (request, timeout) = peer::accept_peer_request(request)?;
         let tenant = if request.tenant.is_empty() { None } else { Some(parse_tenant(&request.tenant)?) };
         peer::with_deadline(timeout, self.ingester.flush(tenant)).await?;
         Ok(Response::new(v1::FlushResponse {}))
     }
 
     async fn purge_log(&self, request: Request<v1::PurgeLogRequest>) -> Result<Response<v1::PurgeLogResponse>, Status> {
-        let (_, timeout) = peer::accept(request)?;
+        let (_, timeout) = peer::accept_peer_request(request)?;
         peer::with_deadline(timeout, self.ingester.purge_log()).await?;
         Ok(Response::new(v1::PurgeLogResponse {}))
     }

@@ -7,22 +7,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, Watermark,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult,
+    ExemplarKind, FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult,
     SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::execute;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, FrameBuilder, seeded_rng};
@@ -66,7 +66,7 @@ impl World {
             bucket: self.bucket.clone(),
             logs: self.logs(&journal).await,
             catalog: Arc::clone(&self.catalog),
-            registrar: Arc::new(NoRing),
+            registrar: Arc::new(NoopRegistrar),
             clock: Arc::clone(&self.clock),
             registry: Registry::new(),
         };
@@ -95,7 +95,7 @@ impl World {
         self.ingester.as_ref().unwrap()
     }
 
-    async fn push(&self, frames: &[Frame]) {
+    async fn push(&self, frames: &[ProfileFrame]) {
         let frames = frames.iter().map(encode).collect();
         let outcomes = self.ingester().append(AppendRequest::new(tenant(), frames)).await.unwrap();
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
@@ -105,7 +105,7 @@ impl World {
     async fn query_all(&self, query: &PartialQuery) -> Vec<PartialResult> {
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks =
-            state.covered.iter().map(|(log, through)| Watermark { log: log.clone(), through: *through }).collect();
+            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through }).collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut parts = vec![self.ingester().query(request).await.unwrap().result];
@@ -125,19 +125,19 @@ fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 
-fn encode(frame: &Frame) -> Bytes {
+fn encode(frame: &ProfileFrame) -> Bytes {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     bytes.into()
 }
 
-fn random_frame(rng: &mut StdRng, number: u128) -> Frame {
+fn random_frame(rng: &mut StdRng, number: u128) -> ProfileFrame {
     let mut builder = FrameBuilder::cpu(["api", "web"][rng.random_range(0..2)])
-        .id_from(number + 1)
+        .id_from_number(number + 1)
         .time_ns((START_MS + rng.random_range(0..=60_000)) * 1_000_000 + rng.random_range(0..1_000_000))
-        .types(&[("samples", "count"), ("cpu", "nanoseconds")]);
+        .sample_types(&[("samples", "count"), ("cpu", "nanoseconds")]);
     for pod in 0..rng.random_range(1..3) {
-        builder = builder.group(&[("pod", &format!("p{pod}"))]);
+        builder = builder.start_series(&[("pod", &format!("p{pod}"))]);
         for _ in 0..rng.random_range(1..6) {
             let depth = rng.random_range(1..5);
             let stack: Vec<String> = (0..depth).map(|_| format!("f{}", rng.random_range(0..4))).collect();
@@ -149,7 +149,7 @@ fn random_frame(rng: &mut StdRng, number: u128) -> Frame {
 }
 
 /// Sums the second value column of the pushed frames by stack.
-fn expected(frames: &[Frame]) -> BTreeMap<String, i64> {
+fn expected(frames: &[ProfileFrame]) -> BTreeMap<String, i64> {
     let mut sums = BTreeMap::new();
     for frame in frames {
         for (sample, stack) in frame.sample_stacks.iter().enumerate() {
@@ -174,7 +174,7 @@ fn selection() -> Selection {
     }
 }
 
-async fn check(world: &World, pushed: &[Frame]) {
+async fn check(world: &World, pushed: &[ProfileFrame]) {
     let mut tree = Tree::default();
     for part in world.query_all(&PartialQuery::Tree { selection: selection(), filter: SampleFilter::default() }).await {
         let PartialResult::Tree(part) = part else { panic!("expected a tree") };
@@ -209,7 +209,7 @@ async fn check_functions(world: &World, want: &Tree) {
     let query = PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),
         filter: SampleFilter::default(),
-        functions: FunctionMatch::All,
+        functions: FunctionSelector::All,
         group_by: Vec::new(),
         step_ms: 60_000,
     });
@@ -219,7 +219,7 @@ async fn check_functions(world: &World, want: &Tree) {
         all.merge(part);
     }
     let mut functions: BTreeMap<String, (i64, i64)> = BTreeMap::new();
-    for (stack, value) in want.stacks() {
+    for (stack, value) in want.folded_stacks() {
         let names: Vec<&str> = stack.split(';').collect();
         for name in names.iter().collect::<BTreeSet<_>>() {
             functions.entry((*name).to_owned()).or_default().1 += value;
@@ -240,7 +240,7 @@ async fn any_layout_gives_the_same_answers() {
     let mut rng = seeded_rng("any_layout_gives_the_same_answers");
     for _ in 0..6 {
         let mut world = World::new().await;
-        let mut pushed: Vec<Frame> = Vec::new();
+        let mut pushed: Vec<ProfileFrame> = Vec::new();
         for number in 0..30 {
             match rng.random_range(0..10) {
                 0 | 1 => world.ingester().flush(None).await.unwrap(),
@@ -264,7 +264,7 @@ async fn any_layout_gives_the_same_answers() {
 #[tokio::test]
 async fn rows_beyond_the_limit_become_a_block_at_once() {
     // The clock never advances, so the periodic check cannot be what triggers the flush.
-    let clock = FakeClock::at_unix_nanos(START_MS * 1_000_000).shared();
+    let clock = FakeClock::at_unix_nanos(START_MS * 1_000_000).to_shared_clock();
     let config = IngesterConfig { flush_bytes: ByteSize(1), ..IngesterConfig::default() };
     let world = World::with(clock, config).await;
     world.push(&[random_frame(&mut seeded_rng("rows_beyond_the_limit"), 0)]).await;

@@ -8,10 +8,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, Registrar};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, RingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, FrameBuilder};
@@ -26,7 +26,7 @@ struct Ring {
 }
 
 #[async_trait]
-impl Registrar for Ring {
+impl RingRegistrar for Ring {
     async fn register_again(&self) {}
 
     fn needs_marks(&self) -> bool {
@@ -36,7 +36,7 @@ impl Registrar for Ring {
 
 struct Cluster {
     bucket: Bucket,
-    faults: Faults,
+    faults: StorageFaults,
     clock: FakeClock,
 }
 
@@ -46,9 +46,9 @@ fn tenant() -> TenantId {
 
 impl Cluster {
     fn new() -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
         // Small heads are flushed early when a day ends, so the clock starts at 01:00 UTC of the next day.
         let hour_ns = 3_600_000_000_000;
         let morning_ns = (SystemClock::shared().unix_nanos() / (24 * hour_ns) * 24 + 25) * hour_ns;
@@ -74,7 +74,7 @@ impl Cluster {
             logs: open_log_store(&journal, &self.bucket, SystemClock::shared(), &registry).unwrap(),
             catalog: Arc::new(self.catalog(SystemClock::shared())),
             registrar: Arc::new(Ring { needs_marks }),
-            clock: self.clock.shared(),
+            clock: self.clock.to_shared_clock(),
             registry,
         };
         let config = IngesterConfig { head_bytes_max: ByteSize(64 << 20), ..IngesterConfig::default() };
@@ -102,7 +102,12 @@ impl Cluster {
 
 async fn push(ingester: &Ingester, id: u128) -> Result<(), StatusError> {
     let mut bytes = Vec::new();
-    FrameBuilder::cpu("shop").folded("main;work 1").id_from(id).time_ns(500_000_000).build().encode(&mut bytes);
+    FrameBuilder::cpu("shop")
+        .folded_stacks("main;work 1")
+        .id_from_number(id)
+        .time_ns(500_000_000)
+        .build()
+        .encode(&mut bytes);
     ingester.append(AppendRequest::new(tenant(), vec![bytes.into()])).await?.remove(0)
 }
 
@@ -124,7 +129,7 @@ async fn a_mark_is_open_from_the_first_push_until_the_rows_are_in_blocks() {
     assert_eq!((cluster.marks().await.len(), cluster.state().await.blocks.len()), (0, 5));
     push(&ingester, 5).await.unwrap();
     assert_eq!(cluster.marks().await, ["one"]);
-    ingester.finish().await.unwrap();
+    ingester.stop_pushes_and_flush().await.unwrap();
     assert_eq!((cluster.marks().await.len(), cluster.state().await.blocks.len()), (0, 6));
 }
 
@@ -132,7 +137,7 @@ async fn a_mark_is_open_from_the_first_push_until_the_rows_are_in_blocks() {
 async fn no_push_is_acknowledged_without_its_mark() {
     let cluster = Cluster::new();
     let ingester = cluster.start("one", true).await;
-    cluster.faults.plan(Operation::Create, "tenants/", 0, usize::MAX, Fault::Fail);
+    cluster.faults.inject_for_keys(StorageOperation::Create, "tenants/", 0, usize::MAX, StorageFault::Fail);
     assert!(push(&ingester, 1).await.is_err());
     cluster.faults.clear();
     push(&ingester, 1).await.unwrap();
@@ -165,7 +170,7 @@ async fn marks_of_a_dead_process_are_closed_by_its_successor_or_its_heir() {
             assert_eq!(cluster.marks().await, ["one"]);
             cluster.pass_minutes(30).await;
         } else {
-            heir.recover_peer("one").await.unwrap();
+            heir.recover_dead_ingester("one").await.unwrap();
         }
         assert_eq!((cluster.marks().await.len(), cluster.state().await.blocks.len()), (0, 1), "{has_successor}");
     }

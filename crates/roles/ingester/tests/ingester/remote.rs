@@ -11,14 +11,14 @@ use flamelake_api::roles::{
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing, RemoteIngester, ingester_service};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar, RemoteIngester, ingester_service};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_rpc::peer::{PeerConfig, Peers};
-use flamelake_rpc::{App, Server, ServerConfig, ServerMetrics, Tenancy};
+use flamelake_rpc::peer::{PeerChannels, PeerConfig};
+use flamelake_rpc::{PortRoutes, Server, ServerConfig, ServerMetrics, Tenancy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::{FrameBuilder, free_port};
 use prometheus::Registry;
@@ -34,7 +34,7 @@ async fn ingester(folder: &tempfile::TempDir) -> Arc<Ingester> {
         bucket: bucket.clone(),
         logs: open_log_store(&journal, &bucket, Arc::clone(&clock), &registry).unwrap(),
         catalog: Arc::new(CatalogStore::new(bucket, Arc::clone(&clock), CatalogConfig::default(), &registry)),
-        registrar: Arc::new(NoRing),
+        registrar: Arc::new(NoopRegistrar),
         clock,
         registry,
     };
@@ -46,13 +46,16 @@ async fn serve(ingester: Arc<dyn IngesterApi>) -> SocketAddr {
     let config = ServerConfig::default();
     let server = Server::bind("127.0.0.1:0", config.clone(), metrics.clone()).await.unwrap();
     let address = server.local_addr();
-    let app = App::new().grpc(ingester_service(ingester, 64 << 20)).build(&config, Tenancy::Single, &metrics).unwrap();
+    let app = PortRoutes::new()
+        .with_grpc_service(ingester_service(ingester, 64 << 20))
+        .build(&config, Tenancy::Single, &metrics)
+        .unwrap();
     tokio::spawn(server.run(app, CancellationToken::new()));
     address
 }
 
 fn remote(address: impl ToString, config: PeerConfig) -> RemoteIngester {
-    RemoteIngester::new(&address.to_string(), Peers::new(config))
+    RemoteIngester::new(&address.to_string(), PeerChannels::new(config))
 }
 
 fn tenant() -> TenantId {
@@ -81,7 +84,12 @@ async fn a_remote_ingester_is_as_good_as_a_local_one() {
     let folder = tempfile::tempdir().unwrap();
     let local = ingester(&folder).await;
     let remote = remote(serve(Arc::clone(&local) as _).await, PeerConfig::default());
-    let frame = FrameBuilder::cpu("api").id_from(1).time_ns(5).group(&[("pod", "a")]).stack("main;work", &[7]).build();
+    let frame = FrameBuilder::cpu("api")
+        .id_from_number(1)
+        .time_ns(5)
+        .start_series(&[("pod", "a")])
+        .stack("main;work", &[7])
+        .build();
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     let frames = vec![bytes.into(), "no frame".into()];

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, Watermark,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::selector::Selector;
@@ -41,7 +41,7 @@ impl Process {
             bucket: bucket.clone(),
             logs: open_log_store(&journal, bucket, Arc::clone(&clock), &registry).unwrap(),
             catalog: Arc::clone(&catalog),
-            registrar: Arc::new(NoRing),
+            registrar: Arc::new(NoopRegistrar),
             clock,
             registry,
         };
@@ -56,7 +56,8 @@ impl Process {
 
     async fn push(&self, service: &str) {
         let id = service.bytes().fold(7, |id, byte| id * 31 + u128::from(byte));
-        let frame = FrameBuilder::cpu(service).folded("main;work 1").id_from(id).time_ns(500_000_000).build();
+        let frame =
+            FrameBuilder::cpu(service).folded_stacks("main;work 1").id_from_number(id).time_ns(500_000_000).build();
         let mut bytes = Vec::new();
         frame.encode(&mut bytes);
         let request = AppendRequest::new(tenant(), vec![bytes.into()]);
@@ -69,7 +70,7 @@ impl Process {
         let selection = Selection { profile_type: None, selector: Selector::all(), range };
         let query = PartialQuery::LabelValues { selection, name: "service_name".to_owned() };
         let state = self.catalog.load(&tenant()).await.unwrap();
-        let mark = |(log, through): (&String, &u64)| Watermark { log: log.clone(), through: *through };
+        let mark = |(log, through): (&String, &u64)| LogWatermark { log: log.clone(), through: *through };
         let watermarks = state.covered.iter().map(mark).collect();
         IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query }
     }
@@ -111,7 +112,7 @@ async fn answers_for_the_living_and_the_dead() {
     }
     drop(one);
     // A third ingester recovers the log while the second still has its rows in a side head.
-    three.ingester.recover_peer("one").await.unwrap();
+    three.ingester.recover_dead_ingester("one").await.unwrap();
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     assert_eq!(two.catalog.load(&tenant()).await.unwrap().blocks.len(), 2);
 }
@@ -159,7 +160,7 @@ async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
     let two = Process::in_bucket("two", &bucket).await;
     one.push("a").await;
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "a");
-    one.ingester.finish().await.unwrap();
+    one.ingester.stop_pushes_and_flush().await.unwrap();
     // Days later, the last object of the log is deleted and the catalog drops its watermark.
     for object in bucket.list("log/one/").await.unwrap() {
         bucket.delete(&object.key).await.unwrap();

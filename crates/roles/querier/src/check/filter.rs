@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::{GoPgo, PartialQuery, SampleFilter};
-use flamelake_model::sample_ids::IdLabel;
+use flamelake_model::query::{GoPgoOptions, PartialQuery, SampleFilter};
+use flamelake_model::sample_ids::SampleIdLabel;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ProfileId, StatusError};
@@ -25,7 +25,7 @@ pub(crate) struct SampleFilterInput {
     pub(crate) trace_ids: Vec<String>,
     /// The call path to select, as function names that start at the root of the stack.
     pub(crate) call_site: Vec<String>,
-    pub(crate) go_pgo: Option<GoPgo>,
+    pub(crate) go_pgo: Option<GoPgoOptions>,
     /// The filter that keeps or rewrites call stacks, as unparsed text such as `focus=…`.
     pub(crate) stacks: String,
     /// The names of the labels to write on the samples of an exported pprof file.
@@ -72,9 +72,9 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
     for matcher in query.selection().selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
         let name = matcher.name();
         let value = matcher.value();
-        let (label, digits, field) = match IdLabel::from_name(name.as_bytes()) {
-            Some(label @ IdLabel::Span) => (label, 16, "span_selector"),
-            Some(label @ IdLabel::Trace) => (label, 32, "trace_id_selector"),
+        let (label, digits, field) = match SampleIdLabel::from_name(name.as_bytes()) {
+            Some(label @ SampleIdLabel::Span) => (label, 16, "span_selector"),
+            Some(label @ SampleIdLabel::Trace) => (label, 32, "trace_id_selector"),
             _ => continue,
         };
         if !value.is_empty() && label.parse(value.as_bytes()).is_none() {

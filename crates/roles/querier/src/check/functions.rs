@@ -1,8 +1,8 @@
 //! Validates queries about functions.
 
 use flamelake_model::StatusError;
-use flamelake_model::function_index::FunctionIndexQuery;
-use flamelake_model::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery};
+use flamelake_model::function_index::FunctionSearchQuery;
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::Selection;
 
 use super::{Checker, SampleFilterInput, parse_type, select, step_ms, unique};
@@ -77,7 +77,10 @@ pub(crate) struct FunctionIndexInput {
 
 impl Checker<'_> {
     /// Validates a function search. The checks are those of a label query, followed by the profile type and the search term.
-    pub(crate) fn function_index(&self, input: &FunctionIndexInput) -> Result<Option<FunctionIndexQuery>, StatusError> {
+    pub(crate) fn function_index(
+        &self,
+        input: &FunctionIndexInput,
+    ) -> Result<Option<FunctionSearchQuery>, StatusError> {
         let matchers = std::slice::from_ref(&input.label_selector);
         let Some(selection) = self.labels(input.start, input.end, matchers, || Ok(()))? else { return Ok(None) };
         let profile_type = match input.profile_type.as_str() {
@@ -89,22 +92,22 @@ impl Checker<'_> {
             NameInput::Regex(text) => FunctionRegex::new(text)?,
         };
         let selection = Selection { profile_type, ..selection };
-        Ok(Some(FunctionIndexQuery { selection, functions, limit: input.limit.max(1) }))
+        Ok(Some(FunctionSearchQuery { selection, functions, limit: input.limit.max(1) }))
     }
 }
 
 impl FunctionsInput {
-    fn check(&self) -> Result<FunctionMatch, StatusError> {
+    fn check(&self) -> Result<FunctionSelector, StatusError> {
         Ok(match self {
-            Self::All => FunctionMatch::All,
+            Self::All => FunctionSelector::All,
             Self::Names(names) if names.len() > NAMES_MAX => {
                 return Err(StatusError::invalid_argument(format!(
                     "the request names {} functions, but at most {NAMES_MAX} are allowed: use a regular expression",
                     names.len()
                 )));
             }
-            Self::Names(names) => FunctionMatch::Names(names.iter().cloned().collect()),
-            Self::Regex(text) => FunctionMatch::Regex(FunctionRegex::new(text)?),
+            Self::Names(names) => FunctionSelector::Names(names.iter().cloned().collect()),
+            Self::Regex(text) => FunctionSelector::Regex(FunctionRegex::new(text)?),
         })
     }
 }

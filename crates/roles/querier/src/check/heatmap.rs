@@ -1,7 +1,7 @@
 //! Validates heatmap requests, with the checks in the documented order (docs/compatibility/query.md#heatmaps).
 
 use flamelake_model::StatusError;
-use flamelake_model::heatmap::{DotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
 
 use super::{Checker, parse_type, select, step_ms, unique};
 use crate::hourly_sums::HourlySums;
@@ -55,23 +55,23 @@ impl Checker<'_> {
     }
 }
 
-fn dot_kind(number: i32) -> Result<DotKind, StatusError> {
+fn dot_kind(number: i32) -> Result<HeatmapDotKind, StatusError> {
     match number {
-        1 => Ok(DotKind::Profile),
-        2 => Ok(DotKind::Span),
+        1 => Ok(HeatmapDotKind::Profile),
+        2 => Ok(HeatmapDotKind::Span),
         0 => Err(StatusError::invalid_argument("query_type is required: individual or span")),
         other => Err(StatusError::invalid_argument(format!("unknown heatmap query type {other}"))),
     }
 }
 
-fn wants_exemplars(number: i32, kind: DotKind) -> Result<bool, StatusError> {
+fn wants_exemplars(number: i32, kind: HeatmapDotKind) -> Result<bool, StatusError> {
     match (number, kind) {
         (0 | 1, _) => Ok(false),
-        (2, DotKind::Profile) | (3, DotKind::Span) => Ok(true),
-        (2, DotKind::Span) => {
+        (2, HeatmapDotKind::Profile) | (3, HeatmapDotKind::Span) => Ok(true),
+        (2, HeatmapDotKind::Span) => {
             Err(StatusError::invalid_argument("individual exemplars are only available for individual heatmaps"))
         }
-        (3, DotKind::Profile) => {
+        (3, HeatmapDotKind::Profile) => {
             Err(StatusError::invalid_argument("span exemplars are only available for span heatmaps"))
         }
         (other, _) => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}"))),

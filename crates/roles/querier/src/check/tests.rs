@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_model::heatmap::DotKind;
+use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::ExemplarKind;
 use flamelake_model::{ErrorCode, StatusError, TimestampMs};
 
@@ -380,11 +380,11 @@ fn heatmaps_are_checked_in_order() {
 #[test]
 fn heatmaps_know_what_a_dot_is_and_what_it_carries() {
     for (query_type, exemplar_type, kind, labels) in [
-        (1, 0, DotKind::Profile, false),
-        (1, 1, DotKind::Profile, false),
-        (1, 2, DotKind::Profile, true),
-        (2, 1, DotKind::Span, false),
-        (2, 3, DotKind::Span, true),
+        (1, 0, HeatmapDotKind::Profile, false),
+        (1, 1, HeatmapDotKind::Profile, false),
+        (1, 2, HeatmapDotKind::Profile, true),
+        (2, 1, HeatmapDotKind::Span, false),
+        (2, 3, HeatmapDotKind::Span, true),
     ] {
         let input = HeatmapInput { query_type, exemplar_type, limit: 3, ..heatmap_input() };
         let checked = check(|checker| checker.heatmap(&input)).unwrap().unwrap();

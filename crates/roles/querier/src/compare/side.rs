@@ -3,20 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::compare::{Observations, OwnCode, ProcessCost, Row, Table};
+use flamelake_analysis::amount::format_rate_or_amount;
+use flamelake_analysis::compare::{
+    ApplicationFunctions, ComparedProfileTotals, ComparisonRowKind, ComparisonTable, ProcessCost,
+};
 use flamelake_analysis::joined_report::join_reports;
-use flamelake_analysis::reading::{ActivePeriod, Measure, Note, Reading, Readings};
+use flamelake_analysis::reading::{Measure, Note, PushPeriod, Reading, Readings};
 use flamelake_analysis::report::{LineRow, Report};
-use flamelake_model::function_series::{FunctionMatch, FunctionValue};
-use flamelake_model::process::fingerprint;
+use flamelake_model::function_series::{FunctionSelector, FunctionValue};
+use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{Granularity, Position, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
 use flamelake_model::top_k::TreeSet;
 use flamelake_model::{DAY_MS, StatusError};
-use flamelake_runtime::query_memory::{Charge, QueryMemory};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
 
 use super::slices::cut_slices;
@@ -57,7 +59,7 @@ pub(super) struct SideReader<'a> {
     /// are in milliseconds.
     spans: Vec<(i64, i64, i64)>,
     /// The memory charge for the complete call trees of this side.
-    charge: Charge,
+    charge: MemoryReservation,
 }
 
 impl<'a> SideReader<'a> {
@@ -87,7 +89,7 @@ impl<'a> SideReader<'a> {
             processes: BTreeMap::new(),
             process_times: BTreeMap::new(),
             spans: Vec::new(),
-            charge: Charge::empty(),
+            charge: MemoryReservation::empty(),
         };
         let mut pieces = Vec::new();
         for range in ranges {
@@ -133,7 +135,7 @@ impl<'a> SideReader<'a> {
         self.value += total.value * weight;
         // The totals that were just read are those of whole profiles. A stack filter or a selector on spans keeps only a part of each
         // profile.
-        let names_ids = self.selector.matchers().iter().any(|matcher| IdMatcher::new(matcher).is_some());
+        let names_ids = self.selector.matchers().iter().any(|matcher| SampleIdMatcher::new(matcher).is_some());
         self.drops_stacks = query.filter.drops_stacks();
         self.is_part = names_ids || self.drops_stacks;
         self.add_processes(&readings, &total);
@@ -145,13 +147,13 @@ impl<'a> SideReader<'a> {
 
     fn add_processes(&mut self, readings: &Readings, total: &Reading) {
         let is_rate = total.measure == Measure::Rate;
-        let cost = |period: &ActivePeriod| period.sum as f64 * if is_rate { period.weight } else { 1.0 };
-        let level = |period: &ActivePeriod| match is_rate {
+        let cost = |period: &PushPeriod| period.sum as f64 * if is_rate { period.weight } else { 1.0 };
+        let level = |period: &PushPeriod| match is_rate {
             true => (period.duration_ns > 0).then(|| period.sum as f64 / period.duration_ns as f64),
             false => Some(period.sum as f64 / period.pushes.max(1) as f64),
         };
         for process in readings.processes() {
-            let fingerprint = fingerprint(&process.labels);
+            let fingerprint = fingerprint_process(&process.labels);
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
             let times = self.process_times.entry(fingerprint).or_insert((i64::MAX, i64::MIN));
@@ -173,9 +175,10 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate, each with its weight. Also returns the totals and processes that
     /// `read_coverage` has found.
-    pub(super) async fn read_whole(&mut self) -> Result<(Observations, Vec<(TreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(&mut self) -> Result<(ComparedProfileTotals, Vec<(TreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
-        let mut side = Observations { reading: self.reading.clone(), processes, ..Observations::default() };
+        let mut side =
+            ComparedProfileTotals { reading: self.reading.clone(), processes, ..ComparedProfileTotals::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // Charge the full size of the trees, because the comparison table needs that memory to merge their call paths.
@@ -192,11 +195,11 @@ impl<'a> SideReader<'a> {
     }
 
     /// Reads which functions belong to the service's own code rather than to libraries.
-    pub(super) async fn read_own_code(&self) -> Result<OwnCode, StatusError> {
+    pub(super) async fn read_own_code(&self) -> Result<ApplicationFunctions, StatusError> {
         let own =
             self.selection.refilter(|filter| Arc::make_mut(filter.stacks.get_or_insert_default()).is_own_only = true);
-        let (table, _charge) = own.table(&FunctionMatch::All).await?;
-        run_blocking(move || OwnCode::from_names(table.names())).await
+        let (table, _charge) = own.table(&FunctionSelector::All).await?;
+        run_blocking(move || ApplicationFunctions::from_names(table.names())).await
     }
 
     /// Reads the cost of each source line of `function`. `focus` is the text of an additional stack filter; only the stacks that pass it
@@ -206,16 +209,20 @@ impl<'a> SideReader<'a> {
         let by_position = self.selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
             stacks.rules.extend(focus.rules.iter().cloned());
-            stacks.granularity = Granularity::Position;
+            stacks.granularity = FrameGranularity::Position;
         });
         let (table, _charge) =
-            by_position.table(&FunctionMatch::Regex(Position::regex_for_function(function)?)).await?;
-        let (lines, _) = table.lines(function, &Reading::default());
+            by_position.table(&FunctionSelector::Regex(FramePosition::regex_for_function(function)?)).await?;
+        let (lines, _) = table.list_line_costs(function, &Reading::default());
         Ok(lines)
     }
 
     /// Splits the time of the baseline or the candidate into slices, and adds one row per slice to the comparison table.
-    pub(super) async fn read_slices(&mut self, table: Table, row: Row) -> Result<Table, StatusError> {
+    pub(super) async fn read_slices(
+        &mut self,
+        table: ComparisonTable,
+        row: ComparisonRowKind,
+    ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
             let inside = |(first_ms, last_ms, held_ms): &(i64, i64, i64)| {
@@ -231,10 +238,10 @@ impl<'a> SideReader<'a> {
     /// Adds a row for each of the processes with these fingerprints.
     pub(super) async fn read_processes(
         &mut self,
-        table: Table,
-        row: Row,
+        table: ComparisonTable,
+        row: ComparisonRowKind,
         chosen: BTreeSet<u64>,
-    ) -> Result<Table, StatusError> {
+    ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for fingerprint in chosen {
             // Widen the range to whole days, so that the query can use the longest precomputed sums (rollups).
@@ -250,16 +257,16 @@ impl<'a> SideReader<'a> {
     /// ran. The values are not scaled by profile weights, because the noise estimate needs the actual number of samples.
     async fn add_rows(
         &mut self,
-        mut table: Table,
-        row: Row,
+        mut table: ComparisonTable,
+        row: ComparisonRowKind,
         rows: &[(ResolvedSelection<'_>, i64)],
-    ) -> Result<Table, StatusError> {
+    ) -> Result<ComparisonTable, StatusError> {
         self.charge.set(0).await;
-        for some in rows.chunks(if QueryMemory::current().is_frugal() { 1 } else { ROWS_AT_ONCE }) {
+        for some in rows.chunks(if QueryMemoryAccount::current().should_save_memory() { 1 } else { ROWS_AT_ONCE }) {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
             table = run_blocking(move || {
-                read.iter().zip(times).for_each(|((parts, _), process_ms)| table.add(row, parts, process_ms));
+                read.iter().zip(times).for_each(|((parts, _), process_ms)| table.add_row(row, parts, process_ms));
                 table
             })
             .await?;
@@ -273,5 +280,5 @@ fn scale(reading: &mut Reading, part: f64) {
     for value in [&mut reading.value, &mut reading.per_process, &mut reading.together] {
         *value *= part;
     }
-    reading.text = format_reading(reading.value, &reading.value_unit);
+    reading.text = format_rate_or_amount(reading.value, &reading.value_unit);
 }

@@ -1,10 +1,10 @@
 //! Cuts the time range of a comparison's baseline or candidate into slices.
 
-use flamelake_analysis::compare::SLICES_MAX;
+use flamelake_analysis::compare::TIME_SLICES_MAX;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 /// Returns the inclusive time ranges of the slices that have profiles. The slice length is the shortest round duration, such as one hour,
-/// that gives at most [`SLICES_MAX`] such slices. Slices of round length can be answered from the precomputed sums in blocks.
+/// that gives at most [`TIME_SLICES_MAX`] such slices. Slices of round length can be answered from the precomputed sums in blocks.
 ///
 /// `spans` are the periods that have profiles. The gaps between them do not count, so that short benchmark runs on different days still get
 /// one slice per profile.
@@ -14,8 +14,8 @@ pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
         let mut steps: Vec<i64> = Vec::new();
         for (from_ms, to_ms) in &spans {
             let first = from_ms.div_euclid(step_ms).max(steps.last().map_or(i64::MIN, |last| last + 1));
-            steps.extend((first..=to_ms.div_euclid(step_ms)).take(SLICES_MAX + 1));
-            if steps.len() > SLICES_MAX {
+            steps.extend((first..=to_ms.div_euclid(step_ms)).take(TIME_SLICES_MAX + 1));
+            if steps.len() > TIME_SLICES_MAX {
                 return None;
             }
         }

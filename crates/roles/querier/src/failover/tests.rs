@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, IngesterSet, Member, QueryTargets};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, IngesterSet, IngestersForQueries};
 use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
@@ -82,13 +82,13 @@ struct Fakes {
 }
 
 impl Fakes {
-    fn member(fake: &Arc<Fake>) -> Member<dyn IngesterQueryApi> {
-        Member { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
+    fn member(fake: &Arc<Fake>) -> ClusterMemberHandle<dyn IngesterQueryApi> {
+        ClusterMemberHandle { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
     }
 }
 
 #[async_trait]
-impl QueryTargets for Fakes {
+impl IngestersForQueries for Fakes {
     fn all(&self) -> IngesterSet {
         IngesterSet {
             epoch: 1,
@@ -101,7 +101,7 @@ impl QueryTargets for Fakes {
         Ok(())
     }
 
-    fn stand_ins(&self, _: &str) -> Vec<Member<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
         self.ingesters.iter().skip(1).map(Self::member).collect()
     }
 

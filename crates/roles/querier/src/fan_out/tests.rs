@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    IngesterQuery, IngesterQueryApi, IngesterSet, Member, QueryTargets, SingleIngester, StoreGatewayQuery,
+    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, IngesterSet, IngestersForQueries, SingleIngester,
+    StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{
-    FUNCTION_OCCURRENCES_MAX, FunctionIndex, FunctionIndexQuery, FunctionOccurrence,
+    FUNCTION_OCCURRENCES_MAX, FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult,
 };
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan};
@@ -159,7 +160,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(SingleIngester(Member {
+        ingesters: Arc::new(SingleIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
@@ -306,10 +307,10 @@ impl IngesterQueryApi for EpochReporter {
 }
 
 #[async_trait]
-impl QueryTargets for AdvancingRing {
+impl IngestersForQueries for AdvancingRing {
     fn all(&self) -> IngesterSet {
         let api: Arc<dyn IngesterQueryApi> = Arc::new(EpochReporter(Arc::clone(&self.side), self.noted));
-        let members = vec![Member { name: "one".to_owned(), api }];
+        let members = vec![ClusterMemberHandle { name: "one".to_owned(), api }];
         IngesterSet { epoch: self.known.load(Ordering::Relaxed) as u64, members, marking: Default::default() }
     }
 
@@ -363,7 +364,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(SingleIngester(Member {
+        ingesters: Arc::new(SingleIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
         })),
@@ -399,7 +400,7 @@ impl Services {
         let no_files = BTreeSet::new();
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
-        let mut index = FunctionIndex::new(10);
+        let mut index = FunctionSearchResult::new(10);
         self.0.clone().for_each(|service| index.add("main", &service.to_string(), place.clone()));
         PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
@@ -428,12 +429,12 @@ impl StoreGatewayApi for Services {
 async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
     let PartialQuery::LabelNames(selection) = everything() else { unreachable!("as written above") };
     let functions = FunctionRegex::containing("").unwrap();
-    let query = PartialQuery::Functions(FunctionIndexQuery { selection, functions, limit: 10 });
+    let query = PartialQuery::Functions(FunctionSearchQuery { selection, functions, limit: 10 });
     let ask = async |recent: std::ops::Range<usize>, committed| {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(SingleIngester(Member { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(SingleIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),

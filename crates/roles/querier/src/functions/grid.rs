@@ -21,7 +21,7 @@ impl Grid {
     pub(crate) fn for_query(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
         let start = query.selection.range.start().0;
         let step_ms = query.step_ms.max(1);
-        let points = (i128::from(query.last_point().0) - i128::from(start)) / i128::from(step_ms) + 1;
+        let points = (i128::from(query.last_point_time().0) - i128::from(start)) / i128::from(step_ms) + 1;
         check_points(points)?;
         Ok(Self { start, step_ms, points: points as usize })
     }
@@ -73,7 +73,7 @@ pub(crate) fn check_values(count: usize, rows: &str, points: usize) -> Result<()
 #[cfg(test)]
 mod tests {
     use flamelake_model::TimeRange;
-    use flamelake_model::function_series::FunctionMatch;
+    use flamelake_model::function_series::FunctionSelector;
     use flamelake_model::query::{SampleFilter, Selection};
     use flamelake_model::selector::Selector;
 
@@ -84,7 +84,7 @@ mod tests {
         Grid::for_query(&FunctionSeriesQuery {
             selection: Selection { profile_type: None, selector: Selector::all(), range },
             filter: SampleFilter::default(),
-            functions: FunctionMatch::All,
+            functions: FunctionSelector::All,
             group_by: Vec::new(),
             step_ms,
         })

@@ -1,7 +1,7 @@
 //! Finds the services that run a function.
 
 use flamelake_model::StatusError;
-use flamelake_model::function_index::FunctionIndex;
+use flamelake_model::function_index::FunctionSearchResult;
 use flamelake_model::query::PartialQuery;
 
 use crate::Querier;
@@ -14,10 +14,10 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &FunctionIndexInput,
-    ) -> Result<FunctionIndex, StatusError> {
+    ) -> Result<FunctionSearchResult, StatusError> {
         let query = self.check(caller, input.start, |checker| checker.function_index(input)).await?;
         let Some(query) = query else {
-            return Ok(FunctionIndex::new(input.limit));
+            return Ok(FunctionSearchResult::new(input.limit));
         };
         self.execute(caller, PartialQuery::Functions(query)).await
     }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{
-    FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, FunctionTotals, FunctionValue,
+    FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals, FunctionValue,
     PartialFunctionSeries,
 };
 
@@ -45,14 +45,14 @@ impl Querier {
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
         let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
-        let query = query.covering_range();
+        let query = query.with_buckets_clipped_to_range();
         let grid = Grid::for_query(&query)?;
-        let sums = self.read_unweighted_series(caller, query.in_one_bucket(), SelfValueOwner::Innermost).await?;
+        let sums = self.read_unweighted_series(caller, query.with_single_bucket(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
         let names = top.iter().map(|series| series.function.clone()).collect();
-        let over_time = FunctionSeriesQuery { functions: FunctionMatch::Names(names), ..query.clone() };
+        let over_time = FunctionSeriesQuery { functions: FunctionSelector::Names(names), ..query.clone() };
         let FunctionSeries { functions, totals } =
             self.read_unweighted_series(caller, over_time, SelfValueOwner::Innermost).await?;
         let functions = in_order_of(&top, functions);

@@ -49,9 +49,11 @@ struct Fakes(Vec<Arc<Fake>>);
 
 #[async_trait]
 impl StoreGateways for Fakes {
-    fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
-        let member =
-            |fake: &Arc<Fake>| Member { name: fake.name.clone(), api: Arc::clone(fake) as Arc<dyn StoreGatewayApi> };
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
+        let member = |fake: &Arc<Fake>| ClusterMemberHandle {
+            name: fake.name.clone(),
+            api: Arc::clone(fake) as Arc<dyn StoreGatewayApi>,
+        };
         let mut all: Vec<_> = self.0.iter().map(member).collect();
         all.rotate_left(block.parse::<usize>().unwrap() % self.0.len());
         all

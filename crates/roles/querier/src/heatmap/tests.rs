@@ -1,6 +1,6 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
-use flamelake_model::heatmap::DotKey;
+use flamelake_model::heatmap::HeatmapDotKey;
 use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
@@ -11,14 +11,14 @@ fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedH
     let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
     let selection = Selection { profile_type: None, selector: Selector::default(), range };
     let group_by = vec!["pod".to_owned()];
-    let query = HeatmapQuery { selection, group_by, step_ms, kind: DotKind::Profile, labels: true };
+    let query = HeatmapQuery { selection, group_by, step_ms, kind: HeatmapDotKind::Profile, labels: true };
     CheckedHeatmap { query, limit }
 }
 
 /// Builds a group from dots given as (time in nanoseconds, profile id, value).
 fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDots {
-    let dot = |&(at, id, value): &(i64, u8, i64)| Dot {
-        key: DotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
+    let dot = |&(at, id, value): &(i64, u8, i64)| HeatmapDot {
+        key: HeatmapDotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
         value,
         labels: Labels::from_pairs([("zone", "z")]),
     };
@@ -93,7 +93,7 @@ fn spans_are_named_in_hex() {
     let mut dots = group(None, &[(100 * MS, 0, 5)]);
     dots.dots[0].key.span_id = u64::from_le_bytes([1, 2, 3, 4, 5, 6, 7, 0xff]);
     let mut checked = checked(100, 200, 10, None);
-    checked.query.kind = DotKind::Span;
+    checked.query.kind = HeatmapDotKind::Span;
     let series = render(std::slice::from_ref(&dots), &checked).unwrap();
     let exemplar = &series[0].slots[0].exemplars[0];
     assert_eq!((exemplar.span_id.as_str(), exemplar.trace_id.as_str()), ("01020304050607ff", ""));

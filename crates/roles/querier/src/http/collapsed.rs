@@ -24,7 +24,7 @@ pub(super) async fn read_tree(
 /// is sent.
 pub(super) fn write_lines(tree: &Tree) -> Body {
     let names = Vec::from_iter(tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")));
-    let nodes = Vec::from_iter(tree.iter_ids());
+    let nodes = Vec::from_iter(tree.iter_with_name_ids());
     let lines = (1..=nodes.len()).filter_map(move |mut node| {
         let value = Some(nodes[node - 1].2).filter(|value| *value != 0)?;
         let mut frames = Vec::new();

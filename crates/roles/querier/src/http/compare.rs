@@ -54,20 +54,20 @@ pub(super) async fn compare(
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let mut found = Box::pin(querier.run(&caller, "compare", work)).await?;
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
-    if found.value.blames_collector() {
+    if found.value.blames_garbage_collection() {
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
         let work = querier.compare(&caller, [&before, &after], CompareOptions { all_functions: false, ..options });
         // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
         if let Ok(allocations) = Box::pin(querier.run(&caller, "compare", work)).await {
-            found.value.explain_collector(&allocations.value);
+            found.value.add_garbage_collection_note(&allocations.value);
         }
     }
     let (kind, write): (&'static str, fn(&Comparison) -> String) = match form {
         OutputFormat::Json => return json(found.map(|found| move || Ok(found))).await,
-        OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::markdown),
-        OutputFormat::Svg => ("image/svg+xml", Comparison::svg),
+        OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::to_markdown),
+        OutputFormat::Svg => ("image/svg+xml", Comparison::to_svg_chart),
     };
     let text = crate::merge::run_blocking(move || found.map(|found| write(&found))).await?;
     Ok(answer(text, |text| ([(header::CONTENT_TYPE, kind)], text).into_response()))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
-use flamelake_model::function_index::{FunctionIndex, FunctionOccurrence};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionValue};
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
@@ -110,7 +110,7 @@ async fn shares(
     querier: &Querier,
     caller: &Caller,
     input: &FunctionIndexInput,
-    index: &FunctionIndex,
+    index: &FunctionSearchResult,
     step: f64,
 ) -> Result<Option<Shares>, StatusError> {
     let asked = FunctionSeriesInput {
@@ -124,14 +124,14 @@ async fn shares(
         functions: FunctionsInput::Names(index.functions().keys().cloned().collect()),
     };
     let Some(query) = querier.check_functions(caller, &asked).await? else { return Ok(Default::default()) };
-    let query = query.covering_range();
+    let query = query.with_buckets_clipped_to_range();
     let grid = Grid::for_query(&query)?;
     grid.check(index.count_occurrences())?;
     let series = querier.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
     Ok(Some(Shares::of(grid, series)))
 }
 
-fn document(index: &FunctionIndex, shares: Option<&Shares>) -> FunctionList {
+fn document(index: &FunctionSearchResult, shares: Option<&Shares>) -> FunctionList {
     let service = |name: &str, service: &str, place: &FunctionOccurrence| IndexedService {
         service_name: service.to_owned(),
         profile_types: place.profile_types.clone(),

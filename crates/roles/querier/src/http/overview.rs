@@ -15,13 +15,13 @@ use tower_http::compression::CompressionLayer;
 use super::selector::split;
 use super::{Params, Routes, json};
 use crate::Querier;
-use crate::overview::FindingSource;
+use crate::overview::ServiceFindingsCallback;
 use crate::service::Caller;
 
 impl Querier {
     /// Returns the route `/api/v1/overview`. It is separate from [`Self::http`] because it needs the findings service, which is created
     /// after the querier.
-    pub fn overview_http(&self, tenancy: Tenancy, findings: FindingSource) -> Router {
+    pub fn overview_routes(&self, tenancy: Tenancy, findings: ServiceFindingsCallback) -> Router {
         Router::new()
             .route("/api/v1/overview", get(overview))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
@@ -47,7 +47,7 @@ impl Request {
 }
 
 async fn overview(
-    State((routes, findings)): State<(Arc<Routes>, FindingSource)>,
+    State((routes, findings)): State<(Arc<Routes>, ServiceFindingsCallback)>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {

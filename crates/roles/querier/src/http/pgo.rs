@@ -7,7 +7,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
-use flamelake_model::query::GoPgo;
+use flamelake_model::query::GoPgoOptions;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ErrorCode, HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
@@ -53,7 +53,7 @@ pub(super) async fn go(
         end: end.0,
         max_nodes: 0,
         filter: SampleFilterInput {
-            go_pgo: Some(GoPgo { keep_locations: KEEP_LOCATIONS, aggregate_callees: true }),
+            go_pgo: Some(GoPgoOptions { keep_locations: KEEP_LOCATIONS, aggregate_callees: true }),
             ..SampleFilterInput::default()
         },
     };
@@ -71,7 +71,9 @@ pub(super) async fn go(
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, r#"attachment; filename="default.pgo""#),
     ];
-    Ok(answer(crate::service::Answer { value: packed, excluded }, |packed| (headers, packed).into_response()))
+    Ok(answer(crate::service::AnswerWithExclusions { value: packed, excluded }, |packed| {
+        (headers, packed).into_response()
+    }))
 }
 
 /// Combines the parameters `service` and `query` into one selector. At least one of them is required.

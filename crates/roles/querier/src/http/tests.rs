@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    IngesterQuery, IngesterQueryApi, Member, SingleIngester, StoreGatewayApi, StoreGatewayQuery,
+    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, SingleIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
@@ -101,7 +101,10 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(SingleIngester(Member { name: "one".to_owned(), api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi> })),
+        Arc::new(SingleIngester(ClusterMemberHandle {
+            name: "one".to_owned(),
+            api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi>,
+        })),
         Arc::new(Fixed),
         Arc::new(Empty),
         Arc::new(Arc::new(limits)),
@@ -114,7 +117,7 @@ async fn send(method: &str, path: &str, headers: &[(&str, &str)]) -> (StatusCode
     let request = headers
         .iter()
         .fold(Request::builder().method(method).uri(path), |request, (name, value)| request.header(*name, *value));
-    let routes = querier().http(Tenancy::Multi);
+    let routes = querier().http_routes(Tenancy::Multi);
     let response = routes.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     let (parts, body) = response.into_parts();
     (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().to_vec())

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::kind::{Kind, list_kinds, resolve_kind, usual_type};
+use flamelake_analysis::kind::{
+    MeasurementKind, group_types_by_measurement, most_common_profile_type, resolve_profile_types,
+};
 use flamelake_analysis::overview::request_id::RequestId;
-use flamelake_analysis::overview::topic::{Topic, list_main_kinds, title_of};
+use flamelake_analysis::overview::topic::{Topic, list_overview_measurement_kinds, measurement_display_name};
 use flamelake_analysis::overview::{Destination, EmptyReason, NextStep};
-use flamelake_analysis::type_name::is_full_id;
-use flamelake_config::nearest;
+use flamelake_analysis::type_name::is_full_profile_type_id;
+use flamelake_config::find_most_similar;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
@@ -21,7 +23,7 @@ const OFFERS_MAX: usize = 4;
 
 fn id_of(matcher: &Matcher) -> Option<RequestId> {
     let id = RequestId::parse(matcher.value()).ok()?;
-    (matcher.op() == MatchOp::Equal && id.label().0 == matcher.name()).then_some(id)
+    (matcher.op() == MatchOp::Equal && id.label_name_and_value().0 == matcher.name()).then_some(id)
 }
 
 fn offer(text: String, kind: &str, selection: &Selection) -> NextStep {
@@ -52,8 +54,10 @@ impl Querier {
         if all_types.is_empty() {
             return Ok(EmptyReason::default());
         }
-        let Ok(types) = resolve_kind(name, &all_types) else { return Ok(EmptyReason::default()) };
-        let kind = list_kinds(&all_types).into_iter().find(|kind| kind.types.iter().any(|id| types.contains(id)));
+        let Ok(types) = resolve_profile_types(name, &all_types) else { return Ok(EmptyReason::default()) };
+        let kind = group_types_by_measurement(&all_types)
+            .into_iter()
+            .find(|kind| kind.types.iter().any(|id| types.contains(id)));
         let Some(kind) = kind else { return Box::pin(self.explain_type(caller, name, &selection)).await };
 
         let series = keep_matchers(&selection, |matcher| id_of(matcher).is_none());
@@ -89,12 +93,14 @@ impl Querier {
         selection: &Selection,
     ) -> Result<EmptyReason, StatusError> {
         let (sources, missing) = self.list_sources(caller, selection).await?;
-        let id = if is_full_id(name) { name } else { usual_type(name) };
-        let wanted = list_kinds(&[id.to_owned()]).remove(0);
-        // `usual_type` returns the CPU type for names that it does not recognise, so that result counts only if the name is really `cpu`.
-        let is_known = is_full_id(name) || wanted.name != "cpu" || name == "cpu";
-        let mut text =
-            format!("There are no {} profiles in this range.", title_of(if is_known { &wanted.name } else { name }));
+        let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
+        let wanted = group_types_by_measurement(&[id.to_owned()]).remove(0);
+        // `most_common_profile_type` returns the CPU type for names that it does not recognise, so that result counts only if the name is really `cpu`.
+        let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
+        let mut text = format!(
+            "There are no {} profiles in this range.",
+            measurement_display_name(if is_known { &wanted.name } else { name })
+        );
         if let Some(advice) = missing.iter().find(|kind| is_known && kind.topic == Topic::from_kind(&wanted)) {
             text.clone_from(&advice.text);
         }
@@ -117,7 +123,7 @@ impl Querier {
         matching: &[String],
     ) -> Result<EmptyReason, StatusError> {
         let kind = &source.kind.name;
-        let title = title_of(kind);
+        let title = measurement_display_name(kind);
         let whole = widen_to_service(selection);
         let mut found = EmptyReason {
             reason: "no_match".to_owned(),
@@ -133,7 +139,7 @@ impl Querier {
         } else if matching.is_empty() {
             for matcher in selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
                 let values = self.list_values(caller, &whole, matcher.name()).await?;
-                let near = nearest(matcher.value(), values.iter().map(String::as_str));
+                let near = find_most_similar(matcher.value(), values.iter().map(String::as_str));
                 let Some(near) = near.filter(|_| !values.contains(matcher.value())) else { continue };
                 let mut meant = keep_matchers(selection, |other| other != matcher);
                 meant.selector = meant.selector.with_equal(matcher.name(), near);
@@ -141,9 +147,10 @@ impl Querier {
                 break;
             }
         }
-        let with_filter =
-            |other: &Kind| offer(format!("Show {} with this filter", title_of(&other.name)), &other.name, selection);
-        found.steps.extend(list_main_kinds(matching).iter().take(OFFERS_MAX).map(with_filter));
+        let with_filter = |other: &MeasurementKind| {
+            offer(format!("Show {} with this filter", measurement_display_name(&other.name)), &other.name, selection)
+        };
+        found.steps.extend(list_overview_measurement_kinds(matching).iter().take(OFFERS_MAX).map(with_filter));
         Ok(found)
     }
 
@@ -152,7 +159,7 @@ impl Querier {
         &self,
         caller: &Caller,
         id: &RequestId,
-        kind: &Kind,
+        kind: &MeasurementKind,
         selection: &Selection,
     ) -> Result<EmptyReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);
@@ -165,7 +172,8 @@ impl Querier {
         {
             return Ok(EmptyReason::default());
         }
-        let mut text = format!("This request has no {} samples here. {}", title_of(&kind.name), trace.summary);
+        let mut text =
+            format!("This request has no {} samples here. {}", measurement_display_name(&kind.name), trace.summary);
         if trace.parts.is_empty() {
             trace = Box::pin(self.find_trace(caller, id, &selection.selector.to_string(), range)).await?;
             text.clone_from(&trace.summary);
@@ -182,7 +190,11 @@ impl Querier {
             to: lead.to,
         });
         let mut steps = Vec::from_iter(parts.chain(waits).take(OFFERS_MAX));
-        steps.push(offer(format!("Show {} of all requests", title_of(&kind.name)), &kind.name, selection));
+        steps.push(offer(
+            format!("Show {} of all requests", measurement_display_name(&kind.name)),
+            &kind.name,
+            selection,
+        ));
         Ok(EmptyReason { reason: "no_samples".to_owned(), text, steps })
     }
 }

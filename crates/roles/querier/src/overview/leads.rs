@@ -1,11 +1,11 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
-use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::overview::level::{find_growth, min_notable_difference};
-use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, is_lock};
+use flamelake_analysis::amount::format_rate_or_amount;
+use flamelake_analysis::overview::level::{find_steady_growth, min_notable_difference};
+use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, measures_lock_waiting};
 use flamelake_analysis::overview::{Destination, KindOverview, Lead, PlacedFunction};
 use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::source::{KindProfiles, Measurement};
@@ -52,9 +52,11 @@ pub(super) async fn explain_change(
     pod_label: Option<&str>,
 ) -> Result<Option<Lead>, StatusError> {
     let KindOverview { title, total, deviations, .. } = overview;
-    let format = |value: f64| format_reading(value, &total.value_unit);
+    let format = |value: f64| format_rate_or_amount(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
-    if let Some([first, last]) = find_growth(&values, &total.value_unit).filter(|_| total.measure == Measure::Average) {
+    if let Some([first, last]) =
+        find_steady_growth(&values, &total.value_unit).filter(|_| total.measure == Measure::Average)
+    {
         let (start, end) = source.range();
         let early = source.within(start, points[points.len() / 4].0).measure(None).await?;
         let late = source.within(points[points.len() * 3 / 4].0, end).measure(None).await?;
@@ -90,18 +92,20 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
     let mut waits = Vec::new();
     for (source, measured) in kinds.iter().filter(|(source, _)| Topic::from_kind(&source.kind) == Topic::Waiting) {
         let is_in_requests = measured.stacks == REQUEST_STACKS_FILTER;
-        if !is_in_requests && !is_lock(&source.kind.name) || measured.totals.total().measure != Measure::Rate {
+        if !is_in_requests && !measures_lock_waiting(&source.kind.name)
+            || measured.totals.total().measure != Measure::Rate
+        {
             continue;
         }
         for PlacedFunction { function, place, value, .. } in measured.functions.iter().take(WAITS_MAX) {
             // Wall-clock time includes CPU time, which must be subtracted. Without a CPU profile, the waiting time is unknown.
             let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
             let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
-            let is_for_lock = cost_in(is_lock, function).is_some_and(|cost| cost >= waiting / 2.0);
+            let is_for_lock = cost_in(measures_lock_waiting, function).is_some_and(|cost| cost >= waiting / 2.0);
             let text = format!(
                 "{} wait {}{} in {function}.",
                 if is_in_requests { "Requests" } else { "Threads" },
-                format_reading(waiting, "seconds/s"),
+                format_rate_or_amount(waiting, "seconds/s"),
                 if is_for_lock { " for a lock" } else { "" }
             );
             let to = Destination { function: function.clone(), ..source.with_stacks(&measured.stacks).destination() };
@@ -123,7 +127,9 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
 /// Returns a sentence for the overview if the newest version of the service began within the range, and costs clearly more per process than
 /// the previous version.
 pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lead>, StatusError> {
-    let Some(label) = source.find_label(Meaning::list_names(&[Meaning::Version])) else { return Ok(None) };
+    let Some(label) = source.find_label(LabelMeaning::list_label_names(&[LabelMeaning::Version])) else {
+        return Ok(None);
+    };
     let mut versions = source.read_groups(label).await?;
     versions.sort_by_key(|group| group.reading.first_ms);
     let [.., old, new] = &versions[..] else { return Ok(None) };

@@ -3,20 +3,22 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::kind::Kind;
-use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing};
-use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, has_idle_threads, list_main_kinds, title_of};
+use flamelake_analysis::kind::MeasurementKind;
+use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
+use flamelake_analysis::overview::topic::{
+    REQUEST_STACKS_FILTER, Topic, has_idle_threads, list_overview_measurement_kinds, measurement_display_name,
+};
 use flamelake_analysis::overview::{Destination, MissingKind, PlacedFunction};
-use flamelake_analysis::reading::{Reading, Steps};
+use flamelake_analysis::reading::{Reading, TimeSteps};
 use flamelake_analysis::report::GroupRow;
-use flamelake_analysis::totals::{Samples, Totals};
-use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_analysis::totals::{FilteredReadings, IncludedSamples};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::stack_filter::{Granularity, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::Querier;
 use crate::budget::in_budget;
@@ -34,7 +36,7 @@ const FUNCTIONS_MAX: usize = 500;
 pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
-    pub(super) kind: Kind,
+    pub(super) kind: MeasurementKind,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] adds the matchers and the range
     /// of the field `selection` to each.
     typed: Vec<Selection>,
@@ -48,13 +50,13 @@ pub(super) struct KindProfiles<'a> {
 
 /// The totals and the costliest functions of one kind of measurement.
 pub(super) struct Measurement {
-    pub(super) totals: Totals,
+    pub(super) totals: FilteredReadings,
     /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
     pub(super) functions: Vec<PlacedFunction>,
     /// The text of the stack filter that was applied. Empty if all stacks count.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
-    _charges: Vec<Charge>,
+    _charges: Vec<MemoryReservation>,
 }
 
 impl Measurement {
@@ -67,12 +69,12 @@ impl Measurement {
     }
 }
 
-fn points_of(totals: &Totals) -> Vec<(i64, f64)> {
+fn points_of(totals: &FilteredReadings) -> Vec<(i64, f64)> {
     let steps = totals.readings.timestamps().into_iter().zip(totals.series(None));
     steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
 }
 
-fn groups_of(totals: &Totals, label: &str) -> Vec<GroupRow> {
+fn groups_of(totals: &FilteredReadings, label: &str) -> Vec<GroupRow> {
     totals.groups(&[label.to_owned()]).into_iter().map(|(_, row)| row).collect()
 }
 
@@ -123,11 +125,11 @@ impl Querier {
         let query = PartialQuery::Series { selection: whole, label_names };
         let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
-        let kinds = list_main_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
+        let kinds = list_overview_measurement_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
         let topics = Vec::from_iter(kinds.iter().map(Topic::from_kind));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
-        let missing = service.map(|service| list_missing(&service, &marks, &topics)).unwrap_or_default();
+        let missing = service.map(|service| list_missing_profile_kinds(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
         for kind in kinds {
             sources.push(Box::pin(self.open_source(caller, kind, selection)).await?);
@@ -140,7 +142,7 @@ impl Querier {
     pub(super) async fn open_source<'a>(
         &'a self,
         caller: &'a Caller,
-        kind: Kind,
+        kind: MeasurementKind,
         selection: &Selection,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
@@ -151,7 +153,9 @@ impl Querier {
             label_names.append(&mut self.execute(caller, PartialQuery::LabelNames(one.clone())).await?);
         }
         let is_absent = |matcher: &Matcher| {
-            !label_names.contains(matcher.name()) && !matcher.matches_value("") && IdMatcher::new(matcher).is_none()
+            !label_names.contains(matcher.name())
+                && !matcher.matches_value("")
+                && SampleIdMatcher::new(matcher).is_none()
         };
         let absent = selection.selector.matchers().iter().filter(|matcher| is_absent(matcher));
         let absent_labels = absent.map(|matcher| matcher.name().to_owned()).collect();
@@ -201,7 +205,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     pub(super) fn title(&self) -> String {
-        let title = title_of(&self.kind.name);
+        let title = measurement_display_name(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
             REQUEST_STACKS_FILTER => format!("{title} in requests"),
@@ -281,23 +285,23 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
         detail: Detail,
-    ) -> Result<(ResolvedSelection<'a>, Totals, Vec<Charge>), StatusError> {
+    ) -> Result<(ResolvedSelection<'a>, FilteredReadings, Vec<MemoryReservation>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
         let detail = if filter.drops_stacks() { Detail::Samples } else { detail };
-        let step_ms = (2 * Steps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
+        let step_ms = (2 * TimeSteps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
         let group_by = Vec::from_iter(group_by.map(str::to_owned));
         let selection = self.selection.clone();
-        let query = FunctionSeriesQuery { selection, filter, functions: FunctionMatch::All, group_by, step_ms };
+        let query = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by, step_ms };
         let selections = self.selections();
         let resolve = ResolvedSelection::resolve(self.querier, self.caller, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
         let (samples, charges) = if query.filter.drops_stacks() && readings.total().profiles > 0 {
             weighted.read_filtered_stacks(None, &query.group_by, Some(readings.steps())).await?
         } else {
-            (Samples::All, Vec::new())
+            (IncludedSamples::All, Vec::new())
         };
-        Ok((weighted, Totals { readings, samples }, charges))
+        Ok((weighted, FilteredReadings { readings, samples }, charges))
     }
 }
 
@@ -311,11 +315,11 @@ async fn rank_functions(
         let by_line = selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
             stacks.is_own_only = is_own_only;
-            stacks.granularity = Granularity::Position;
+            stacks.granularity = FrameGranularity::Position;
         });
-        let (table, _charge) = by_line.table(&FunctionMatch::All).await?;
+        let (table, _charge) = by_line.table(&FunctionSelector::All).await?;
         let unit = total.value_unit.clone();
-        let functions = run_blocking(move || table.list_placed_functions(FUNCTIONS_MAX, &unit)).await?;
+        let functions = run_blocking(move || table.list_functions_with_hottest_line(FUNCTIONS_MAX, &unit)).await?;
         if !functions.is_empty() {
             return Ok(functions);
         }

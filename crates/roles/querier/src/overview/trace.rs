@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::amount::{format_count_with_noun, format_reading};
+use flamelake_analysis::amount::{format_count_with_noun, format_rate_or_amount};
 use flamelake_analysis::overview::request_id::RequestId;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic};
 use flamelake_analysis::overview::{TracePart, TraceReport};
 use flamelake_analysis::reading::{Note, Reading};
-use flamelake_analysis::type_name::unit_of;
-use flamelake_model::heatmap::{Dot, DotKind, HeatmapDots, HeatmapQuery};
-use flamelake_model::label_meaning::Meaning;
+use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
@@ -69,20 +69,20 @@ impl Querier {
         selection: &Selection,
         report: &mut TraceReport,
     ) -> Result<Vec<Selection>, StatusError> {
-        let (label, value) = id.label();
+        let (label, value) = id.label_name_and_value();
         let mut found = Vec::new();
         for source in sources
             .iter()
             .filter(|it| matches!(Topic::from_kind(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
         {
             let source = source.with_label(label, value);
-            let mut by_service = BTreeMap::<String, Vec<Dot>>::new();
-            for dot in self.read_dots(caller, &source, DotKind::Profile).await? {
+            let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
+            for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
                 by_service.entry(dot.labels.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default().push(dot);
             }
             found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
         }
-        let sum_of = |dots: &[Dot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
+        let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
         found.sort_by_key(|(source, _, dots)| (Topic::from_kind(&source.kind), Reverse(sum_of(dots))));
         if found.len() > PARTS_MAX {
             report.notes.push(Note::new("parts_left_out", format!("These are {PARTS_MAX} of {} parts.", found.len())));
@@ -102,19 +102,19 @@ impl Querier {
             let from_ms = (first_ms - MOMENT_MS).max(selection.range.start().0);
             let until_ms = times().max().unwrap_or_default() + MOMENT_MS;
             let source = source.with_label(label_name::SERVICE_NAME, service).within(from_ms, until_ms);
-            let spans = self.read_dots(caller, &source, DotKind::Span).await?;
+            let spans = self.read_dots(caller, &source, HeatmapDotKind::Span).await?;
             let span = spans.iter().max_by_key(|dot| dot.value).map(|dot| dot.key);
             if let Some(key) = span.filter(|key| report.trace_id.is_empty() && key.trace_id != [0; 16]) {
                 report.trace_id = hex::encode(key.trace_id);
             }
             let sum = sum_of(dots);
-            let total = Reading { sum, value_unit: unit_of(&source.kind.types[0]), ..Reading::default() };
+            let total = Reading { sum, value_unit: sample_unit_of(&source.kind.types[0]), ..Reading::default() };
             let mut functions = source.sum_functions(&total).await?;
             functions.truncate(FUNCTIONS_MAX);
             let mut to = source.destination();
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
-            let pod =
-                Meaning::list_names(&Meaning::PROCESS_NAMES).find_map(|name| Some((name, largest.labels.get(name)?)));
+            let pod = LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS)
+                .find_map(|name| Some((name, largest.labels.get(name)?)));
             report.parts.push(TracePart {
                 title: source.title(),
                 endpoint: ENDPOINT_LABELS
@@ -125,7 +125,7 @@ impl Querier {
                 pod: pod.map(|(_, pod)| pod.to_owned()).unwrap_or_default(),
                 span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
                 first_ms,
-                text: format_reading(sum as f64, &total.value_unit),
+                text: format_rate_or_amount(sum as f64, &total.value_unit),
                 functions,
                 to,
             });
@@ -144,8 +144,8 @@ impl Querier {
         &self,
         caller: &Caller,
         source: &KindProfiles<'_>,
-        kind: DotKind,
-    ) -> Result<Vec<Dot>, StatusError> {
+        kind: HeatmapDotKind,
+    ) -> Result<Vec<HeatmapDot>, StatusError> {
         let mut dots = Vec::new();
         for selection in source.selections() {
             let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use flamelake_catalog::{Service, Ulid};
-use flamelake_model::merge::Bounds;
+use flamelake_catalog::{ListedService, Ulid};
+use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
-use flamelake_model::service_list::{derive_labels, listed_labels};
+use flamelake_model::service_list::{derive_labels, labels_answerable_from_metadata};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
@@ -24,7 +24,7 @@ impl Plan {
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
-            match listed_labels(&query) {
+            match labels_answerable_from_metadata(&query) {
                 Some(names) => self.list_services(catalog, &query, names).await?,
                 None => self.count_rows(catalog, &query, samples_max).await,
             }
@@ -37,7 +37,7 @@ impl Plan {
     async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
         let filter = BlockFilter::new(query);
         let tenant = &self.ingesters.tenant;
-        let all = self.summarised.iter().map(|block| filter.work.rows(block.profiles(), block.samples()));
+        let all = self.summarised.iter().map(|block| filter.work.rows(block.profile_count(), block.sample_count()));
         if samples_max == 0 || all.fold(self.rows, u64::saturating_add) <= samples_max {
             return;
         }
@@ -49,7 +49,7 @@ impl Plan {
             && let Some(partition_list) = partition_lists.next().await
         {
             for part in partition_list.as_deref().unwrap_or_default() {
-                let Service { name, profile_types } = &*part.service;
+                let ListedService { name, profile_types } = &*part.service;
                 let own = filter.work.rows(part.profiles, part.samples);
                 rows += filter.rows_in(name, profile_types, part.min_time_ns, part.max_time_ns, own);
             }
@@ -84,7 +84,7 @@ impl Plan {
                 }
             }
             answered.extend(blocks.iter().map(Ulid::to_string));
-            flamelake_runtime::pause().await;
+            flamelake_runtime::yield_to_other_tasks().await;
         }
         drop(partition_lists);
         let names = names.to_vec();
@@ -113,12 +113,16 @@ impl Plan {
     }
 }
 
-fn list(services: &HashSet<Arc<Service>>, names: &[String], wants_values: bool) -> Result<PartialResult, StatusError> {
+fn list(
+    services: &HashSet<Arc<ListedService>>,
+    names: &[String],
+    wants_values: bool,
+) -> Result<PartialResult, StatusError> {
     let mut sets = BTreeSet::new();
     for service in services {
         let all = service.profile_types.iter().map(|id| derive_labels(&service.name, id, names));
         sets.extend(all.filter(|set| !set.is_empty()));
-        Bounds::for_memory_limit(flamelake_runtime::memory::limit()).check_labels(sets.len())?;
+        ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes()).check_labels(sets.len())?;
     }
     if !wants_values {
         return Ok(PartialResult::LabelSets(sets));

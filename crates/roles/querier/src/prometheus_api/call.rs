@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_promql::document::json_text;
-use flamelake_promql::{DisplayDuration, LOOKBACK_MS, Query, QueryRequest, Steps};
+use flamelake_promql::document::to_json_string;
+use flamelake_promql::{DEFAULT_LOOKBACK_MS, DurationMsDisplay, EvaluationTimes, Query, QueryRequest};
 use flamelake_rpc::Tenancy;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode, header};
 
 use super::params::Params;
 use crate::Querier;
-use crate::service::{Answer, Caller};
+use crate::service::{AnswerWithExclusions, Caller};
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
@@ -56,7 +56,7 @@ impl Prometheus {
         call: &ApiRequest,
         method: &'static str,
         work: BoxFuture<'_, Result<T, StatusError>>,
-    ) -> Result<Answer<T>, ApiError> {
+    ) -> Result<AnswerWithExclusions<T>, ApiError> {
         let timeout = call.params.duration("timeout")?;
         let mut begun = false;
         let begin = async {
@@ -86,17 +86,17 @@ impl Prometheus {
         &self,
         call: &ApiRequest,
         query: Query,
-        steps: Steps,
+        steps: EvaluationTimes,
         instant: bool,
     ) -> Result<QueryRequest, ApiError> {
-        let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(LOOKBACK_MS);
+        let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(DEFAULT_LOOKBACK_MS);
         let length = self.querier.limits(&call.caller).length;
         let range_ms_max = i64::try_from(length.as_millis()).unwrap_or(i64::MAX);
-        if range_ms_max > 0 && steps.last() - steps.start > range_ms_max {
+        if range_ms_max > 0 && steps.last_ms() - steps.start > range_ms_max {
             return Err(StatusError::invalid_argument(format!(
                 "the query time range exceeds the limit (max_query_length, actual: {}, limit: {}): shorten the range",
-                DisplayDuration(steps.last() - steps.start),
-                DisplayDuration(range_ms_max)
+                DurationMsDisplay(steps.last_ms() - steps.start),
+                DurationMsDisplay(range_ms_max)
             ))
             .into());
         }
@@ -142,8 +142,11 @@ impl From<StatusError> for ApiError {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let text =
-            format!(r#"{{"status":"error","errorType":"{}","error":{}}}"#, self.kind, json_text(&self.error.message));
+        let text = format!(
+            r#"{{"status":"error","errorType":"{}","error":{}}}"#,
+            self.kind,
+            to_json_string(&self.error.message)
+        );
         let mut response = (status, [(header::CONTENT_TYPE, "application/json")], text).into_response();
         response.extensions_mut().insert(self.error.code);
         response

@@ -10,8 +10,8 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
-use flamelake_promql::document::PlainFloat;
-use flamelake_promql::{self as promql, Query, Steps, execution_error};
+use flamelake_promql::document::FloatWithoutExponent;
+use flamelake_promql::{self as promql, EvaluationTimes, Query, execution_error};
 use http::{HeaderMap, header};
 
 use super::call::{ApiError, Prometheus};
@@ -19,7 +19,7 @@ use super::params::invalid;
 use super::source::ProfileSource;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::Answer;
+use crate::service::AnswerWithExclusions;
 
 /// The value of a sample, and its timestamp if it has one.
 type Sample = (f64, Option<i64>);
@@ -33,7 +33,7 @@ pub(super) async fn federate(
     RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &[])?;
-    let steps = Steps::once(state.querier.now().0.0);
+    let steps = EvaluationTimes::single(state.querier.now().0.0);
     let mut requests = Vec::new();
     for text in call.params.all("match[]") {
         let query = promql::parse(text).map_err(|error| invalid("match[]", &error.message))?;
@@ -44,7 +44,7 @@ pub(super) async fn federate(
         let mut samples = Samples::new();
         for request in requests {
             let query = request.query.clone();
-            let part = promql::samples(&source, request).await?;
+            let part = promql::evaluate_instant_query(&source, request).await?;
             let add = move || {
                 samples.extend(named(&query, part)?);
                 Ok::<_, StatusError>(samples)
@@ -53,7 +53,7 @@ pub(super) async fn federate(
         }
         Ok(samples)
     };
-    let Answer { value: samples, excluded } = state.run(&call, "promql-federate", Box::pin(work)).await?;
+    let AnswerWithExclusions { value: samples, excluded } = state.run(&call, "promql-federate", Box::pin(work)).await?;
     let accepted = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");
     let kind = if utf8 {
@@ -70,9 +70,9 @@ pub(super) async fn federate(
 }
 
 /// Indexes the elements by name and labels. An element without a name is an error.
-fn named(query: &Query, found: Vec<promql::Sample>) -> Result<Samples, StatusError> {
-    let named = |sample: promql::Sample| {
-        let promql::Sample { name, labels, value, time_ms } = sample;
+fn named(query: &Query, found: Vec<promql::InstantSample>) -> Result<Samples, StatusError> {
+    let named = |sample: promql::InstantSample| {
+        let promql::InstantSample { name, labels, value, time_ms } = sample;
         let name = name.ok_or_else(|| {
             execution_error(format!(
                 "the result of {query} has no name: set a metric name, for example with label_replace({query}, \"__name__\", \"my_metric\", \"\", \"\")"
@@ -99,7 +99,7 @@ fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
         if !inside.is_empty() {
             write!(out, "{{{}}}", inside.join(","))?;
         }
-        write!(out, " {}", PlainFloat(*value))?;
+        write!(out, " {}", FloatWithoutExponent(*value))?;
         if let Some(time) = time {
             write!(out, " {time}")?;
         }

@@ -8,8 +8,8 @@ use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_promql::document::{Document, json_text};
-use flamelake_promql::{self as promql, Steps, parse};
+use flamelake_promql::document::{PrometheusResponseData, to_json_string};
+use flamelake_promql::{self as promql, EvaluationTimes, parse};
 use flamelake_rpc::Tenancy;
 use http::{HeaderMap, header};
 use tower_http::compression::CompressionLayer;
@@ -24,7 +24,7 @@ use crate::Querier;
 use crate::merge::run_blocking;
 use crate::range_cut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::Answer;
+use crate::service::AnswerWithExclusions;
 
 /// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -49,7 +49,7 @@ impl Querier {
             .route("/prometheus/api/v1/status/buildinfo", get(async || document(&build_info())))
             .route("/prometheus/federate", get(federate::federate))
             .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
-            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress))
+            .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress_large_responses))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(state)
     }
@@ -71,7 +71,7 @@ fn answer(data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> 
     let too_old = range_cut::recorded();
     let cut = cut.then(|| "results truncated due to limit".to_owned());
     let warnings: Vec<String> =
-        gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| json_text(&warning)).collect();
+        gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| to_json_string(&warning)).collect();
     let mut response = if warnings.is_empty() {
         document(data)
     } else {
@@ -98,7 +98,7 @@ async fn query(
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &form)?;
     let at = call.params.time("time", state.querier.now().0)?;
-    evaluate(&state, &call, "promql-query", Steps::once(at), true).await
+    evaluate(&state, &call, "promql-query", EvaluationTimes::single(at), true).await
 }
 
 async fn query_range(
@@ -116,7 +116,7 @@ async fn evaluate(
     state: &Prometheus,
     call: &ApiRequest,
     method: &'static str,
-    steps: Steps,
+    steps: EvaluationTimes,
     instant: bool,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
@@ -124,8 +124,9 @@ async fn evaluate(
     let query = parse(call.params.get("query")).map_err(query_param_error)?;
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.querier, &call.caller);
-    let work = promql::answer(&source, request, limit);
-    let Answer { value: Document { data, is_cut }, excluded } = state.run(call, method, Box::pin(work)).await?;
+    let work = promql::evaluate_to_json(&source, request, limit);
+    let AnswerWithExclusions { value: PrometheusResponseData { data, is_cut }, excluded } =
+        state.run(call, method, Box::pin(work)).await?;
     Ok(answer(&data, &excluded, is_cut, source.warnings()))
 }
 
@@ -139,7 +140,7 @@ async fn label_names(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let names = labels::names(&state.querier, &call.caller, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
-    list_response(&call, names, json_text).await
+    list_response(&call, names, to_json_string).await
 }
 
 async fn label_values(
@@ -156,7 +157,7 @@ async fn label_values(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let values = labels::values(&state.querier, &call.caller, &request, &name);
     let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
-    list_response(&call, values, json_text).await
+    list_response(&call, values, to_json_string).await
 }
 
 async fn series(
@@ -177,11 +178,11 @@ async fn series(
 
 async fn list_response(
     call: &ApiRequest,
-    strings: Answer<Vec<String>>,
+    strings: AnswerWithExclusions<Vec<String>>,
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let Answer { value: strings, excluded } = strings;
+    let AnswerWithExclusions { value: strings, excluded } = strings;
     let is_cut = strings.len() > limit;
     let encode = move || {
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
@@ -201,7 +202,7 @@ async fn metadata(
     let metrics = Metric::ALL.into_iter().filter(|metric| wanted.is_empty() || metric.name() == wanted).take(limit);
     let texts: Vec<String> = metrics
         .map(|metric| {
-            let help = json_text(metric.help());
+            let help = to_json_string(metric.help());
             format!(r#""{}":[{{"type":"gauge","help":{help},"unit":""}}]"#, metric.name())
         })
         .collect();
@@ -216,7 +217,7 @@ async fn format_query(
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &form)?;
     let query = parse(call.params.get("query")).map_err(query_param_error)?;
-    Ok(document(&json_text(&query.to_string())))
+    Ok(document(&to_json_string(&query.to_string())))
 }
 
 /// Always returns an empty list, because profiles are looked up by their id rather than through exemplar labels.

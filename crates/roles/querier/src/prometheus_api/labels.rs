@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, SampleUsage, Steps, document};
+use flamelake_promql::{EvaluationTimes, LabelProjection, RangeSeries, SampleLoadRequest, SampleUsage, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -129,7 +129,7 @@ pub(crate) async fn series(
         let exposed = found.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
         sets = extended(sets, exposed).await?;
     }
-    run_blocking(move || sets.iter().map(|(name, labels)| document::metric_json(Some(name), labels)).collect()).await
+    run_blocking(move || sets.iter().map(|(name, labels)| document::labels_to_json(Some(name), labels)).collect()).await
 }
 
 /// Adds items to a set on a blocking thread, because a tenant can have millions of them.
@@ -156,13 +156,13 @@ async fn load_function_series(
     let start = range.start().0;
     let end = range.end().0;
     let bucket_ms = (end - start) / BUCKETS + 1;
-    let load = LoadRequest {
+    let load = SampleLoadRequest {
         matchers: Vec::new(),
         labels,
         after: end - bucket_ms * BUCKETS,
         until: end,
         bucket_ms,
-        ends: Steps::once(end),
+        ends: EvaluationTimes::single(end),
         usage: SampleUsage::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await

@@ -3,7 +3,7 @@
 use chrono::DateTime;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_promql::{SPAN_MS_MAX, Steps, parse_duration, parse_selector};
+use flamelake_promql::{EvaluationTimes, TIME_MS_MAX, parse_duration_ms, parse_selector};
 
 /// The maximum number of steps in a range query.
 const POINTS_MAX: i64 = 11_000;
@@ -55,7 +55,7 @@ impl Params {
     }
 
     /// Returns the evaluation times of a range query.
-    pub(crate) fn steps(&self) -> Result<Steps, StatusError> {
+    pub(crate) fn steps(&self) -> Result<EvaluationTimes, StatusError> {
         let wanted = |name: &str| match self.get(name) {
             "" => Err(invalid(name, "cannot parse \"\" to a valid timestamp")),
             _ => self.time(name, TimestampMs(0)),
@@ -75,7 +75,7 @@ impl Params {
                 "exceeded maximum resolution of 11,000 points per timeseries. Try decreasing the query resolution (?step=XX)",
             ));
         }
-        Ok(Steps::new(start, end, step))
+        Ok(EvaluationTimes::new(start, end, step))
     }
 }
 
@@ -96,13 +96,13 @@ fn time(text: &str) -> Option<i64> {
 fn duration(text: &str) -> Option<i64> {
     match text.parse::<f64>() {
         Ok(seconds) => milliseconds(seconds),
-        Err(_) => parse_duration(text),
+        Err(_) => parse_duration_ms(text),
     }
 }
 
 fn milliseconds(seconds: f64) -> Option<i64> {
     let ms = (seconds * 1000.0).round();
-    (ms.abs() <= SPAN_MS_MAX as f64).then_some(ms as i64)
+    (ms.abs() <= TIME_MS_MAX as f64).then_some(ms as i64)
 }
 
 /// Parses all `match[]` parameters.
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn ranges_are_checked() {
         let steps = |form: &str| params(form).steps().map_err(|error| error.message);
-        assert_eq!(steps("start=0&end=60&step=15s").unwrap(), Steps::new(0, 60_000, 15_000));
+        assert_eq!(steps("start=0&end=60&step=15s").unwrap(), EvaluationTimes::new(0, 60_000, 15_000));
         assert!(steps("end=1&step=1").unwrap_err().contains("end timestamp must not be before start time"));
         assert!(steps("start=1&end=2&step=0").unwrap_err().contains("zero or negative"));
         assert!(steps("start=0&end=11001&step=1").unwrap_err().contains("11,000"));

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
-    LabelProjection, LoadRequest, PointLayout, RangeSeries, SeriesSource, ValueKind, check_samples,
+    LabelProjection, RangeSeries, SampleLoadRequest, SeriesSource, ValueKind, WindowPointRule, check_sample_limit,
 };
 use parking_lot::Mutex;
 
@@ -37,7 +37,7 @@ pub(crate) struct ProfileSource<'a> {
 
 #[async_trait]
 impl SeriesSource for ProfileSource<'_> {
-    async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
         let mut all = Vec::new();
         // Rates and gauge-like values, such as memory in use, also need the profiles shortly before and after the range.
         let margin = rates::margin_ms(load).saturating_add(HOUR_MS);
@@ -76,7 +76,7 @@ impl<'a> ProfileSource<'a> {
     async fn load_types(
         &self,
         selected: &SelectedMetric,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
         all: &mut Vec<RangeSeries>,
     ) -> Result<(), StatusError> {
         RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
@@ -118,14 +118,14 @@ impl<'a> ProfileSource<'a> {
 
     fn add(&self, all: &mut Vec<RangeSeries>, part: Vec<RangeSeries>) -> Result<(), StatusError> {
         all.extend(part);
-        check_samples(all.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
+        check_sample_limit(all.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
     }
 
     /// Reads the stored values of one metric. The series are chosen by `selected`; the matchers in `load` are ignored.
     pub(super) async fn load_metric(
         &self,
         selected: &SelectedMetric,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         let names = self.group_by(selected.metric, load, &selection, BTreeSet::new()).await?;
@@ -137,7 +137,7 @@ impl<'a> ProfileSource<'a> {
     async fn read(
         &self,
         selected: &SelectedMetric,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
         selection: Selection,
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
@@ -174,7 +174,7 @@ impl<'a> ProfileSource<'a> {
     /// and its end, unlike PromQL's, so it has to be discarded.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
-    fn selection(&self, selected: &SelectedMetric, load: &LoadRequest) -> Option<Selection> {
+    fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<Selection> {
         RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
         let lookback = self.limits().lookback;
         let mut after = load.after;
@@ -195,7 +195,7 @@ impl<'a> ProfileSource<'a> {
     async fn group_by(
         &self,
         metric: Metric,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
         selection: &Selection,
         known: BTreeSet<String>,
     ) -> Result<Vec<(String, String)>, StatusError> {
@@ -246,6 +246,6 @@ fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, f
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
-        layout: PointLayout::Samples,
+        layout: WindowPointRule::Samples,
     }
 }

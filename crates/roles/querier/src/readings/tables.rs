@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_analysis::function_table::{FunctionTable, count_services};
-use flamelake_analysis::reading::{Note, Steps};
+use flamelake_analysis::reading::{Note, TimeSteps};
 use flamelake_analysis::report::Report;
-use flamelake_analysis::step_costs::StepCosts;
-use flamelake_analysis::totals::Samples;
-use flamelake_analysis::weighted_tree::draw_scaled;
-use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
+use flamelake_analysis::step_costs::CostsByTimeStep;
+use flamelake_analysis::totals::IncludedSamples;
+use flamelake_analysis::weighted_tree::tree_to_flame_graph;
+use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::SampleFilter;
-use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
-use flamelake_model::stack_filter::{Granularity, Position};
+use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
 use flamelake_model::{ProfileId, StatusError, label_name};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{CheckedReadings, Part, rows_left_out};
 use crate::budget::ChargedTree;
@@ -45,12 +45,12 @@ pub(super) struct TableReader<'a> {
     checked: &'a CheckedReadings<'a>,
     selection: ResolvedSelection<'a>,
     unweighted: ResolvedSelection<'a>,
-    steps: Option<Steps>,
+    steps: Option<TimeSteps>,
     /// Whether the request selects spans or traces. Their cost is reported as a plain sum instead of a rate, so profiles are not weighted.
     is_of_spans: bool,
     /// The table of all functions or lines that [`Self::read_kept_samples`] has read. It is kept here so that the report need not read it
     /// again.
-    table: Option<(Rows, (FunctionTable, Charge))>,
+    table: Option<(Rows, (FunctionTable, MemoryReservation))>,
 }
 
 impl<'a> TableReader<'a> {
@@ -58,7 +58,7 @@ impl<'a> TableReader<'a> {
         checked: &'a CheckedReadings<'a>,
         weighted: ResolvedSelection<'a>,
         unweighted: ResolvedSelection<'a>,
-        steps: Option<Steps>,
+        steps: Option<TimeSteps>,
     ) -> Self {
         let FunctionSeriesQuery { selection, filter, .. } = &checked.query;
         let is_of_spans = selection.selector.matchers().iter().any(names_spans)
@@ -70,37 +70,44 @@ impl<'a> TableReader<'a> {
 
     /// Reads the cost of the samples that pass the request's stack filter or its selection of spans, for each `group_by` group. If the
     /// request has neither, it runs no query.
-    pub(super) async fn read_kept_samples(&mut self, unit: &str) -> Result<(Samples, Vec<Charge>), StatusError> {
+    pub(super) async fn read_kept_samples(
+        &mut self,
+        unit: &str,
+    ) -> Result<(IncludedSamples, Vec<MemoryReservation>), StatusError> {
         let CheckedReadings { input, query, .. } = self.checked;
         if !self.is_of_spans && !query.filter.drops_stacks() {
-            return Ok((Samples::All, Vec::new()));
+            return Ok((IncludedSamples::All, Vec::new()));
         }
         // If the report needs a table of all functions anyway, the total of that table saves a query.
         let has_all =
-            (input.has(Part::Functions) && query.functions == FunctionMatch::All) || input.has(Part::Packages);
+            (input.has(Part::Functions) && query.functions == FunctionSelector::All) || input.has(Part::Packages);
         let complete = has_all.then_some(Rows::Functions).or(input.has(Part::Places).then_some(Rows::Positions));
         let mut known = None;
         if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
-            let (table, charge) = self.read_table(rows, &FunctionMatch::All).await?;
-            known = Some(StepCosts::from_total(table.own_cost()));
+            let (table, charge) = self.read_table(rows, &FunctionSelector::All).await?;
+            known = Some(CostsByTimeStep::from_total(table.sum_self_costs()));
             self.table = Some((rows, (table, charge)));
         }
         if !self.is_of_spans {
             return self.selection.read_filtered_stacks(known, &query.group_by, self.steps).await;
         }
         let (kept, charge) = match known {
-            Some(kept) => (kept, Charge::empty()),
+            Some(kept) => (kept, MemoryReservation::empty()),
             None => self.selection.step_costs(BTreeSet::new(), &query.group_by, self.steps).await?,
         };
-        Ok((Samples::Spans { kept, unit: unit.to_owned() }, vec![charge]))
+        Ok((IncludedSamples::Spans { kept, unit: unit.to_owned() }, vec![charge]))
     }
 
-    async fn read_table(&mut self, rows: Rows, which: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
-        if let Some((_, table)) = self.table.take_if(|known| known.0 == rows && *which == FunctionMatch::All) {
+    async fn read_table(
+        &mut self,
+        rows: Rows,
+        which: &FunctionSelector,
+    ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
+        if let Some((_, table)) = self.table.take_if(|known| known.0 == rows && *which == FunctionSelector::All) {
             return Ok(table);
         }
         let by_position = |filter: &mut SampleFilter| {
-            Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = Granularity::Position;
+            Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = FrameGranularity::Position;
         };
         match rows {
             Rows::Functions => self.selection.table(which).await,
@@ -125,13 +132,14 @@ impl<'a> TableReader<'a> {
         let limit = input.limit;
         let total = report.total.clone();
         let (table, _charge) =
-            self.read_table(Rows::Functions, if with_packages { &FunctionMatch::All } else { &which }).await?;
+            self.read_table(Rows::Functions, if with_packages { &FunctionSelector::All } else { &which }).await?;
         let rank = move || {
             let functions =
-                if with_functions { table.functions(&which, by, limit, &total) } else { Default::default() };
-            let packages = if with_packages { table.packages(limit, &total) } else { Default::default() };
-            let in_packages = if with_packages { table.functions_of(&packages.rows) } else { BTreeSet::new() };
-            (functions, packages, in_packages, table.unnamed_binaries(&total))
+                if with_functions { table.rank_functions(&which, by, limit, &total) } else { Default::default() };
+            let packages = if with_packages { table.rank_packages(limit, &total) } else { Default::default() };
+            let in_packages =
+                if with_packages { table.list_functions_in_packages(&packages.rows) } else { BTreeSet::new() };
+            (functions, packages, in_packages, table.rank_binaries_without_symbols(&total))
         };
         let (functions, packages, mut counted, binaries) = run_blocking(rank).await?;
         report.unnamed_binaries = binaries;
@@ -147,10 +155,9 @@ impl<'a> TableReader<'a> {
         if input.has(Part::FunctionSeries) && !listed.is_empty() {
             check_values(listed.len(), "functions", report.timestamps.len())?;
             let (costs, _charge) = self.selection.step_costs(listed, &[], self.steps).await?;
-            report
-                .functions
-                .iter_mut()
-                .for_each(|row| costs.fill_series(row, &report.series, input.has(Part::Sums), steps_per_round));
+            report.functions.iter_mut().for_each(|row| {
+                costs.fill_function_series(row, &report.series, input.has(Part::Sums), steps_per_round)
+            });
         }
         self.add_services(report, counted).await
     }
@@ -168,7 +175,8 @@ impl<'a> TableReader<'a> {
             return Ok(());
         }
         let per_query = (PAIRS_PER_QUERY / functions.len()).clamp(SERVICES_PER_QUERY[0], SERVICES_PER_QUERY[1]);
-        let functions = if functions.len() > NAMES_MAX { FunctionMatch::All } else { FunctionMatch::Names(functions) };
+        let functions =
+            if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
         for services in services.chunks(per_query) {
             let add = |all: &mut FunctionSeries, part, _| {
                 all.merge(part);
@@ -210,7 +218,11 @@ impl<'a> TableReader<'a> {
             let callers =
                 focus.as_deref().filter(|_| with_callers).map(|function| tree.callers(function, limits, &total));
             let callees = with_callees.then(|| tree.callees(focus.as_deref(), limits, &total));
-            (callers.unwrap_or_default(), callees.unwrap_or_default(), with_tree.then(|| tree.into_scaled()))
+            (
+                callers.unwrap_or_default(),
+                callees.unwrap_or_default(),
+                with_tree.then(|| tree.into_integer_tree_and_scale()),
+            )
         };
         let scaled;
         (report.callers, report.callees, scaled) = run_blocking(list).await?;
@@ -223,7 +235,7 @@ impl<'a> TableReader<'a> {
         if let Some((tree, scale)) = scaled {
             let max_nodes = self.checked.max_nodes;
             let charged = ChargedTree::new(tree, max_nodes, 1).await?;
-            report.tree = Some(run_blocking(move || draw_scaled(&charged, scale, max_nodes)).await?);
+            report.tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, max_nodes)).await?);
         }
         Ok(())
     }
@@ -232,16 +244,16 @@ impl<'a> TableReader<'a> {
     pub(super) async fn add_lines(&mut self, report: &mut Report) -> Result<(), StatusError> {
         if let Some(function) = self.checked.focus.as_deref().filter(|_| self.checked.input.has(Part::Lines)) {
             let (table, _charge) = self
-                .read_table(Rows::Positions, &FunctionMatch::Regex(Position::regex_for_function(function)?))
+                .read_table(Rows::Positions, &FunctionSelector::Regex(FramePosition::regex_for_function(function)?))
                 .await?;
-            let (lines, note) = table.lines(function, &report.total);
+            let (lines, note) = table.list_line_costs(function, &report.total);
             report.lines = lines;
             report.notes.extend(note);
         }
         if self.checked.input.has(Part::Places) {
-            let (table, _charge) = self.read_table(Rows::Positions, &FunctionMatch::All).await?;
+            let (table, _charge) = self.read_table(Rows::Positions, &FunctionSelector::All).await?;
             let limit = self.checked.input.limit;
-            report.places = run_blocking(move || table.places(limit)).await?;
+            report.places = run_blocking(move || table.find_hottest_lines(limit)).await?;
         }
         Ok(())
     }
@@ -252,5 +264,5 @@ fn names_spans(matcher: &Matcher) -> bool {
     let is_positive = matches!(matcher.op(), MatchOp::Equal | MatchOp::Matches) && !matcher.matches_value("");
     // A trace id and a profile id have the same number of digits, so only the label name distinguishes them.
     let is_of_profile = matcher.name() != "trace_id" && ProfileId::parse(matcher.value()).is_some();
-    is_positive && IdMatcher::new(matcher).is_some() && !is_of_profile
+    is_positive && SampleIdMatcher::new(matcher).is_some() && !is_of_profile
 }

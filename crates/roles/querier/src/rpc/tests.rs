@@ -1,6 +1,6 @@
 //! Tests the conversion of requests to inputs, and of excluded data to the response header.
 
-use flamelake_model::query::GoPgo;
+use flamelake_model::query::GoPgoOptions;
 
 use super::*;
 
@@ -35,7 +35,7 @@ fn every_selector_of_stack_traces_is_read() {
     .unwrap();
     assert_eq!((input.start, input.end, input.max_nodes), (1, 2, 3));
     assert_eq!(input.filter.call_site, ["main", "work"]);
-    assert_eq!(input.filter.go_pgo, Some(GoPgo { keep_locations: 5, aggregate_callees: true }));
+    assert_eq!(input.filter.go_pgo, Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }));
     assert_eq!(
         (input.filter.profile_ids, input.filter.trace_ids, input.filter.span_ids),
         (vec!["p".to_owned()], vec!["t".to_owned()], vec!["s".to_owned()])

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    Kind, is_same_family, is_same_kind, list_kinds, missing_type, resolve_kind, supersedes, usual_type,
-    warn_of_allocations,
+    MeasurementKind, find_missing_profile_type, group_types_by_measurement, is_preferred_duplicate,
+    is_related_measurement, is_same_measurement, most_common_profile_type, resolve_profile_types,
+    warn_if_memory_means_allocations,
 };
 use flamelake_analysis::reading::{Measure, Note, Readings};
 use flamelake_analysis::report::{KindList, KindRow};
-use flamelake_analysis::type_name::unit_of;
+use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{Labels, ProfileType, StatusError, is_state, label_name};
+use flamelake_model::{Labels, ProfileType, StatusError, is_snapshot_type, label_name};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
@@ -54,7 +55,8 @@ impl StoredTypes {
         let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
             let has_others = || services.iter().any(|service| !covered.contains(service));
-            !read.contains(id) && (is_same_kind(&read[0], id) || is_same_family(&read[0], id) && has_others())
+            !read.contains(id)
+                && (is_same_measurement(&read[0], id) || is_related_measurement(&read[0], id) && has_others())
         };
         let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
         let text = || {
@@ -81,27 +83,27 @@ impl Querier {
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
         // A profile type whose profiles have no samples is not listed, so check for its pushes directly. Otherwise a request for memory in
         // use, of a process that has freed all of it, would be answered with its allocations.
-        if let Some(id) = missing_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+        if let Some(id) = find_missing_profile_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
             }
         }
-        let ids = resolve_kind(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
+        let ids = resolve_profile_types(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
         if ids.is_empty() {
-            let kinds = list_kinds(&stored.ids());
+            let kinds = group_types_by_measurement(&stored.ids());
             let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
             let notes = (!kinds.is_empty()).then(|| Note::new("other_types", text())).into_iter().collect();
             return Ok(StoredSelections { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes });
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
-        notes.extend(warn_of_allocations(&name, &ids).map(|text| Note::new("other_types", text)));
+        notes.extend(warn_if_memory_means_allocations(&name, &ids).map(|text| Note::new("other_types", text)));
         notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::for_estimated_stacks));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| supersedes(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| is_preferred_duplicate(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
@@ -140,12 +142,12 @@ impl Querier {
             }
             None => Default::default(),
         };
-        let row = |Kind { name, types }: Kind| {
-            let are_states = types.iter().any(|id| is_state(id) || declared.contains(id));
+        let row = |MeasurementKind { name, types }: MeasurementKind| {
+            let are_states = types.iter().any(|id| is_snapshot_type(id) || declared.contains(id));
             let measure = if are_states { Measure::Average } else { Measure::Rate };
-            KindRow { name, unit: unit_of(&types[0]), profile_types: types, measure }
+            KindRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
-        let kinds = list_kinds(&stored.ids()).into_iter().map(row).collect();
+        let kinds = group_types_by_measurement(&stored.ids()).into_iter().map(row).collect();
         let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
         Ok(KindList { kinds, notes })
     }
@@ -153,11 +155,12 @@ impl Querier {
     /// Lists the profile types that hold states, like memory in use, only because their clients declared so. Label queries do not return
     /// that declaration, so this reads the pushes of each type that may have it.
     async fn declared_states(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
-        let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
+        let declares =
+            Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
         let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
         let candidates = self.stored_types(caller, &selection).await?;
         let mut states = Vec::new();
-        for id in candidates.ids().into_iter().filter(|id| !is_state(id)) {
+        for id in candidates.ids().into_iter().filter(|id| !is_snapshot_type(id)) {
             let typed = Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
             if self.read_coverage_of(caller, typed).await?.total().measure == Measure::Average {
                 states.push(id);
@@ -172,16 +175,16 @@ impl Querier {
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // Without a selector, the catalog alone can list profile types and services. Asking for the label `ESTIMATED` too would require
+        // Without a selector, the catalog alone can list profile types and services. Asking for the label `ESTIMATED_STACKS` too would require
         // reading series, so add it only if there is a selector.
-        label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED.to_owned()));
+        label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);
             stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
-            stored.estimated.extend(labels.get(label_name::ESTIMATED).map(|_| id.to_owned()));
+            stored.estimated.extend(labels.get(label_name::ESTIMATED_STACKS).map(|_| id.to_owned()));
         }
         Ok(stored)
     }
@@ -220,7 +223,7 @@ impl Querier {
 
 /// Parses a type ID. For a name, it returns the type that the name usually means.
 pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
-    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(usual_type(name)));
+    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(most_common_profile_type(name)));
     parsed.map_err(|error| StatusError::from_coded(&error))
 }
 
@@ -231,7 +234,7 @@ pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Ve
     cut.into_iter().chain((!excluded.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
 }
 
-fn ambiguous(name: &str, kinds: &[Kind]) -> StatusError {
+fn ambiguous(name: &str, kinds: &[MeasurementKind]) -> StatusError {
     StatusError::invalid_argument(match name {
         "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
         _ => format!("{name:?} matches several profile types: choose one of {}", choices(kinds)),
@@ -239,7 +242,7 @@ fn ambiguous(name: &str, kinds: &[Kind]) -> StatusError {
 }
 
 /// Lists kinds by name, each with its types.
-fn choices(kinds: &[Kind]) -> String {
+fn choices(kinds: &[MeasurementKind]) -> String {
     join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
 }
 

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
-use flamelake_model::coverage::Coverage;
+use flamelake_model::coverage::PushCoverage;
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_index::FunctionIndex;
+use flamelake_model::function_index::FunctionSearchResult;
 use flamelake_model::function_series::FunctionSeries;
 use flamelake_model::function_sums::FunctionSums;
 use flamelake_model::heatmap::HeatmapDots;
@@ -53,8 +53,8 @@ result_payloads! {
     Heatmap(Vec<HeatmapDots>),
     TimeSpan(Option<TimeSpan>),
     FunctionSeries(FunctionSeries),
-    Functions(FunctionIndex),
-    Coverage(Coverage),
+    Functions(FunctionSearchResult),
+    Coverage(PushCoverage),
 }
 
 impl ResultPayload for TreeSet {

@@ -7,8 +7,8 @@ use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::top_k::LocalTopK;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, ExpectedTruncation, PprofBuilder};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncation, PprofBuilder};
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, Querier};
 use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
@@ -59,10 +59,11 @@ impl Querier {
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
         in_budget(|| async {
             let kind = checked.profile_type.clone();
-            let source_nodes = max_nodes.max(DOT_SOURCE_NODES);
+            let source_nodes = max_nodes.max(DOT_INPUT_TREE_NODES);
             let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
-            let draw =
-                move |(cut, _charge)| flamelake_pprof::dot(&cut, &kind.to_string(), &kind.sample_unit, max_nodes);
+            let draw = move |(cut, _charge)| {
+                flamelake_pprof::render_dot_graph(&cut, &kind.to_string(), &kind.sample_unit, max_nodes)
+            };
             run_blocking(move || draw(cut)).await
         })
         .await
@@ -76,14 +77,17 @@ impl Querier {
         checked: &CheckedPprof,
         max_nodes: usize,
         reader: ProfileConsumer,
-    ) -> Result<(PprofBuilder, Charge), StatusError> {
+    ) -> Result<(PprofBuilder, MemoryReservation), StatusError> {
         let side = vec![(checked.selection.clone(), checked.filter.clone(), 1)];
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
-        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_list()?, top_k))) {
-            let expected =
-                ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() };
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_shown_path_list()?, top_k))) {
+            let expected = ExpectedTruncation {
+                total: top_k.total(),
+                threshold: top_k.smallest_shown_total(),
+                nodes: top_k.node_count(),
+            };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
                 let mut builder = render::decode_builder(merged)?;
@@ -110,7 +114,7 @@ impl Querier {
         caller: &Caller,
         checked: CheckedPprof,
         shown: Option<Arc<LocalTopK>>,
-    ) -> Result<(Vec<u8>, Charge), StatusError> {
+    ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };
         let merged: Vec<u8> = self.execute(caller, query).await?;

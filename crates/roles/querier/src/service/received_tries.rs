@@ -7,7 +7,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::top_k::{CallTrie, KnownTries, TreeSet};
+use flamelake_model::top_k::{CallTrie, QuerierCachedTries, TreeSet};
 use parking_lot::Mutex;
 
 /// A least-recently-used cache of call tries (trees of call paths without values), with a size limit in bytes. It stays empty if all roles
@@ -24,15 +24,18 @@ impl ReceivedTries {
         Self { bytes_max, entries: Mutex::default() }
     }
 
-    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> KnownTries {
+    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> QuerierCachedTries {
         let entries = self.entries.lock();
-        KnownTries::from_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
+        QuerierCachedTries::from_tries(
+            entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)),
+        )
     }
 
     /// Caches the call tries of an answer that came from other processes, and evicts entries that no longer fit.
     pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &TreeSet) {
         let mut ids = HashSet::new();
-        let received = trees.tries().filter(|trie| trie.is_received() && trie.cache_charge_bytes().is_some());
+        let received =
+            trees.call_tries().filter(|trie| trie.is_from_other_process() && trie.cache_charge_bytes().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
         if received.is_empty() {
             return;
@@ -73,13 +76,13 @@ mod tests {
     #[test]
     fn the_most_recently_used_tries_stay_and_only_their_tenant_names_them() {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
-        let trie = |name| Arc::clone(answer(name, true).tries().next().unwrap());
+        let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
         let kept = ReceivedTries::new(2 * trie("a").cache_charge_bytes().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
-        assert_eq!(kept.known_tries(&shop), KnownTries::from_tries([trie("a"), trie("c")]));
-        assert_eq!(kept.known_tries(&bank), KnownTries::default());
+        assert_eq!(kept.known_tries(&shop), QuerierCachedTries::from_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&bank), QuerierCachedTries::default());
         kept.forget(&shop[0]);
-        assert_eq!(kept.known_tries(&shop), KnownTries::default());
+        assert_eq!(kept.known_tries(&shop), QuerierCachedTries::default());
     }
 }

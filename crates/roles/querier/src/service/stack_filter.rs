@@ -14,7 +14,7 @@ impl Querier {
     /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
     /// rules instead of the automatic classification.
     #[must_use]
-    pub fn with_own_code(self, corrections: Arc<dyn OwnCodeCorrections>) -> Self {
+    pub fn with_own_code_corrections(self, corrections: Arc<dyn OwnCodeCorrections>) -> Self {
         Self { own_code: Some(corrections), ..self }
     }
 
@@ -25,13 +25,13 @@ impl Querier {
         caller: &Caller,
         query: &PartialQuery,
     ) -> Result<CorrectionsByTenant, StatusError> {
-        let needs_origins = query.stacks().is_some_and(|stacks| stacks.needs_origins());
+        let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.needs_code_origins());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection().selector;
         for tenant in &caller.tenants {
             let mut own = BTreeMap::clone(&*stored.corrections(tenant).await?);
-            own.retain(|service, _| selector.admits(label_name::SERVICE_NAME, service));
+            own.retain(|service, _| selector.may_match_label(label_name::SERVICE_NAME, service));
             corrections.insert(tenant.clone(), own);
         }
         Ok(corrections)

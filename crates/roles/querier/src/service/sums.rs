@@ -25,7 +25,7 @@ impl Querier {
                 Some(state) => state.blocks.values().any(|block| block.is_hourly && start <= block_hours(block).1),
                 None => start < now.0.0 - 2 * HOUR_MS,
             };
-            let is_due = self.tenant_limits(tenant).hourly_after().is_some_and(|age| start < now.before(age).0);
+            let is_due = self.tenant_limits(tenant).age_for_hourly_sums().is_some_and(|age| start < now.before(age).0);
             // A start of 0 needs no catalog: validation either rejects it or replaces it with the last hour.
             if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
         });

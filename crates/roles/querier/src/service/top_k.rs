@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
-use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome, TreeSet, WholeTrees};
-use flamelake_runtime::query_memory::{Charge, QueryMemory};
+use flamelake_model::top_k::{CompleteTreeConditions, GlobalTopK, TopKOutcome, TopKRequest, TreeSet};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
 
 use super::{Caller, Querier};
@@ -25,7 +25,7 @@ pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
 /// The result of one round of the search for the heaviest nodes. It is either the rendered flame graph, or the outcome of the search if
 /// rendering was not possible yet.
 enum Round<const SIDES: usize, T> {
-    Drawing(T, Charge),
+    Drawing(T, MemoryReservation),
     Verdict(TopKOutcome<SIDES>),
 }
 
@@ -42,10 +42,10 @@ impl Querier {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // A query that is short of memory merges its trees early. Searching for the heaviest nodes would copy the merged tree once more, so
         // let the caller use the whole tree.
-        if QueryMemory::current().is_frugal() {
+        if QueryMemoryAccount::current().should_save_memory() {
             return Ok(None);
         }
-        let mut demand = Demand::first(max_nodes);
+        let mut demand = TopKRequest::for_first_round(max_nodes);
         for _ in 0..ROUNDS_MAX {
             let mut tree_sets = Vec::new();
             let mut charges = Vec::new();
@@ -55,7 +55,7 @@ impl Querier {
                 tree_sets.push((side, answer, *weight));
                 charges.push(charge);
             }
-            let mut drawing = Charge::empty();
+            let mut drawing = MemoryReservation::empty();
             let find = move || {
                 let mut sums: [TreeSet; SIDES] = std::array::from_fn(|_| TreeSet::default());
                 tree_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
@@ -93,16 +93,18 @@ impl Querier {
         &self,
         caller: &Caller,
         part: &(Selection, SampleFilter, i64),
-        demand: &Demand,
+        demand: &TopKRequest,
         max_nodes: usize,
-    ) -> Result<(TreeSet, Charge), StatusError> {
+    ) -> Result<(TreeSet, MemoryReservation), StatusError> {
         // `demand.floor` is the smallest node value to send, after weighting. Ingesters and store-gateways compare it with unweighted sums,
         // so divide it by the weight.
         let (selection, filter, weight) = part.clone();
-        let demand =
-            Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
+        let demand = TopKRequest {
+            floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight },
+            ..demand.clone()
+        };
         let answer = self.tree_set(caller, selection, filter, demand).await?;
-        let charge = Charge::reserve(answer.memory_bytes() + answer.merge_bytes(max_nodes)).await;
+        let charge = MemoryReservation::reserve(answer.memory_bytes() + answer.estimate_search_bytes(max_nodes)).await;
         Ok((answer, charge))
     }
 
@@ -113,12 +115,12 @@ impl Querier {
         caller: &Caller,
         selection: Selection,
         filter: SampleFilter,
-        demand: Demand,
+        demand: TopKRequest,
     ) -> Result<TreeSet, StatusError> {
         // All trees of the answer must fit into the cache. The ingesters share one half of it, and the store-gateways the other.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
         let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
-        let demand = Demand { whole: Some(WholeTrees { bytes_max, known }), ..demand };
+        let demand = TopKRequest { whole: Some(CompleteTreeConditions { bytes_max, known }), ..demand };
         let answer: TreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
         self.shared.tries.insert_from(&caller.tenants, &answer);
         Ok(answer)

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_api::roles::{GroupTotal, WindowQuery};
 use flamelake_model::StatusError;
-use flamelake_model::coverage::Group;
-use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::coverage::GroupByValues;
+use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::{SampleFilter, Selection};
-use flamelake_model::recording_rule::RuleValue;
+use flamelake_model::recording_rule::RecordedAggregation;
 
 use crate::Querier;
 use crate::selection::{Detail, ResolvedSelection};
@@ -24,7 +24,7 @@ impl Querier {
         let selection =
             Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
         let group_by = query.group_by.clone();
-        let functions = FunctionMatch::Names(query.function.iter().cloned().collect());
+        let functions = FunctionSelector::Names(query.function.iter().cloned().collect());
         let asked = FunctionSeriesQuery { selection, filter: SampleFilter::default(), functions, group_by, step_ms: 1 };
         let selections = std::slice::from_ref(&asked.selection);
         let (selection, readings) =
@@ -34,7 +34,7 @@ impl Querier {
             return Ok(Vec::new());
         }
         if total.measure != Measure::Average {
-            return Err(StatusError::from_coded(&RuleValue::not_a_state_error(&query.profile_type)));
+            return Err(StatusError::from_coded(&RecordedAggregation::cannot_average_error(&query.profile_type)));
         }
         let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
         let mut sums = None;
@@ -44,8 +44,9 @@ impl Querier {
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
             sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
         }
-        let average = |(group, reading): (Group, Reading)| {
-            let whole = if query.value == RuleValue::Together { reading.together } else { reading.per_process };
+        let average = |(group, reading): (GroupByValues, Reading)| {
+            let whole =
+                if query.value == RecordedAggregation::Together { reading.together } else { reading.per_process };
             let share = sums.as_ref().map_or(1.0, |sums| sums.get(&group).map_or(0.0, |[own, all]| own / all));
             GroupTotal { group, total: (whole * share).round() as i64 }
         };
@@ -54,7 +55,7 @@ impl Querier {
 }
 
 /// Two weighted sums per group: that of the samples whose stack contains the rule's function, and that of all samples.
-type GroupSums = BTreeMap<Group, [f64; 2]>;
+type GroupSums = BTreeMap<GroupByValues, [f64; 2]>;
 
 fn add_sums(sums: &mut GroupSums, part: FunctionSeries, factor: f64) -> usize {
     for series in part.functions {
@@ -65,5 +66,5 @@ fn add_sums(sums: &mut GroupSums, part: FunctionSeries, factor: f64) -> usize {
         sums.entry(totals.group).or_default()[1] +=
             factor * totals.points.iter().map(|it| it.value as f64).sum::<f64>();
     }
-    sums.len() * size_of::<(Group, [f64; 2])>()
+    sums.len() * size_of::<(GroupByValues, [f64; 2])>()
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, Member, StoreGatewayApi, StoreGatewayQuery};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
-use flamelake_model::function_series::{FunctionMatch, FunctionPoint, FunctionSeries};
+use flamelake_model::function_series::{FunctionPoint, FunctionSelector, FunctionSeries};
 use flamelake_model::query::{PartialAnswer, PartialPoint, PartialQuery, PartialResult, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, TenantId};
@@ -51,7 +51,7 @@ impl IngesterQueryApi for Profiles {
                 PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: values.map(point).to_vec() }])
             }
             PartialQuery::FunctionSeries(query) => {
-                let FunctionMatch::Names(names) = &query.functions else { panic!("one function") };
+                let FunctionSelector::Names(names) = &query.functions else { panic!("one function") };
                 let point = |(timestamp, total)| FunctionPoint { timestamp, self_value: 7, total: total + 2 };
                 let functions = names.iter().map(|name| PartialFunctionSeries {
                     group: vec![Some(name.clone())],
@@ -79,7 +79,7 @@ impl StoreGatewayApi for Profiles {
 }
 
 async fn check(function: Option<&str>, group: &str, total: i64) {
-    let member = Member { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
+    let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
         Arc::new(flamelake_api::roles::SingleIngester(member)),
@@ -96,13 +96,13 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
         selector: Selector::all(),
         function: function.map(str::to_owned),
         group_by: vec!["pod".to_owned()],
-        value: RuleValue::Sum,
+        value: RecordedAggregation::Sum,
         start_ms: now_ms - 60_000,
         end_ms: now_ms,
     };
     let expected = GroupTotal { group: vec![Some(group.to_owned())], total };
     let answer = querier.window_totals(query).await.unwrap();
-    assert_eq!(answer, Answer { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
+    assert_eq!(answer, AnswerWithExclusions { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
 }
 
 #[tokio::test]
@@ -152,7 +152,7 @@ impl IngesterQueryApi for Returned {
 
 #[tokio::test]
 async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in_it() {
-    let member = Member { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
+    let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
         Arc::new(flamelake_api::roles::SingleIngester(member)),

@@ -11,15 +11,15 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::writer::{BlockIdentity, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
-use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
@@ -33,21 +33,21 @@ const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 /// A store-gateway on an in-memory bucket with fault injection.
 struct World {
     bucket: Bucket,
-    faults: Faults,
+    faults: StorageFaults,
     registry: Registry,
     gateway: StoreGateway,
 }
 
 impl World {
     fn new(config: StoreGatewayConfig) -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        let clock = FakeClock::at_unix_nanos(0).shared();
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+        let clock = FakeClock::at_unix_nanos(0).to_shared_clock();
         let deps = StoreGatewayDeps {
             symboliser: None,
-            memory: MemoryPressure::never(),
+            memory: MemoryPressure::unlimited(),
             bucket: bucket.clone(),
             clock,
             registry: registry.clone(),
@@ -80,7 +80,8 @@ impl World {
     async fn folded(&self, blocks: &[u64]) -> (String, Vec<String>) {
         let answer = self.run_query("a", blocks).await.unwrap();
         let PartialResult::Tree(tree) = answer.result else { panic!("not a tree") };
-        let lines: Vec<String> = tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect();
+        let lines: Vec<String> =
+            tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect();
         (lines.join("\n"), answer.stats.excluded)
     }
 
@@ -113,13 +114,13 @@ fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
 }
 
 fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
-    block_of_frame(owner, number, &FrameBuilder::cpu("shop").folded(folded).build(), 0, 1)
+    block_of_frame(owner, number, &FrameBuilder::cpu("shop").folded_stacks(folded).build(), 0, 1)
 }
 
-fn block_of_frame(owner: &TenantId, number: u64, frame: &Frame, level: u32, time_ms: i64) -> FinishedBlock {
+fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u32, time_ms: i64) -> FinishedBlock {
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(frame, &mut stacks);
+    table.intern_frame(frame, &mut stacks);
     let mut samples: Vec<(u32, i64)> = frame
         .sample_stacks
         .iter()
@@ -234,7 +235,7 @@ async fn a_store_that_does_not_answer_is_no_damage() {
     let world = World::new(StoreGatewayConfig::default());
     world.block(1, "main;a 1").await;
     for file in ["block.json", "series.parquet"] {
-        world.faults.plan(Operation::Get, file, 0, 2, Fault::Fail);
+        world.faults.inject_for_keys(StorageOperation::Get, file, 0, 2, StorageFault::Fail);
         let error = world.run_query("a", &[1]).await.unwrap_err();
         assert!(![ErrorCode::NotFound, ErrorCode::DataLoss].contains(&error.code), "{file}: {error:?}");
         assert!(error.message.contains(file), "{error}");
@@ -297,7 +298,7 @@ async fn a_query_that_is_given_up_reads_no_further_and_frees_its_turns() {
     for number in &numbers {
         world.block(*number, "main 1").await;
     }
-    world.faults.plan(Operation::Get, "block.json", 0, 3, Fault::Hang);
+    world.faults.inject_for_keys(StorageOperation::Get, "block.json", 0, 3, StorageFault::Hang);
     let mut running = Box::pin(world.run_query("a", &numbers));
     assert!((&mut running).now_or_never().is_none());
     let_run().await;
@@ -316,7 +317,7 @@ async fn a_query_waits_for_the_turns_of_another() {
     let world = World::new(config);
     world.block(1, "main 1").await;
     world.block(2, "main 2").await;
-    world.faults.plan(Operation::Get, &ulid(1).to_string(), 0, 1, Fault::Hang);
+    world.faults.inject_for_keys(StorageOperation::Get, &ulid(1).to_string(), 0, 1, StorageFault::Hang);
     let mut first = Box::pin(world.run_query("a", &[1]));
     assert!((&mut first).now_or_never().is_none());
     let_run().await;
@@ -339,7 +340,7 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
     for day in 1..=DAYS {
         let folded =
             format!("main;lib.a;v{} {day}\nmain;lib.a;lib.b 3\nmain;work;lib.a;work {value}\nlib.b 7", day / 3);
-        let mut frame = FrameBuilder::cpu("shop").folded(&folded).build();
+        let mut frame = FrameBuilder::cpu("shop").folded_stacks(&folded).build();
         frame.mappings[0].build_id = frame.strings.push(&format!("{day:040x}"));
         frame.lines[0].line = 10 + day as i64 / 2;
         blocks.push(block_of_frame(&tenant("a"), day, &frame, 2, 10 * day as i64));
@@ -354,14 +355,14 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
     let selection = Selection { selector, ..request("a", &[]).query.selection().clone() };
     let stacks = (!stacks.is_empty()).then(|| Arc::new(StackFilter::parse(stacks).unwrap()));
     let filter = SampleFilter { stacks, ..SampleFilter::default() };
-    let functions = FunctionMatch::Names(Default::default());
+    let functions = FunctionSelector::Names(Default::default());
     let group_by = Vec::new();
     let total =
         FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions, group_by, step_ms: 1 };
     [
         PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() },
-        PartialQuery::FunctionSums { selection, filter, functions: FunctionMatch::All },
-        PartialQuery::FunctionSeries(total.over_whole_range()),
+        PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All },
+        PartialQuery::FunctionSeries(total.with_range_as_single_bucket()),
     ]
 }
 
@@ -369,7 +370,7 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
 async fn add_answer(world: &World, query: &PartialQuery, blocks: &[u64], sums: &mut BTreeMap<String, i64>) -> usize {
     let answer = world.gateway.query(StoreGatewayQuery { query: query.clone(), ..request("a", blocks) }).await.unwrap();
     let rows: Vec<(String, i64)> = match answer.result {
-        PartialResult::Tree(tree) => tree.stacks().into_iter().collect(),
+        PartialResult::Tree(tree) => tree.folded_stacks().into_iter().collect(),
         PartialResult::FunctionSums(table) => table
             .iter()
             .flat_map(|(name, [own, total])| [(name.to_owned(), own), (format!("{name} total"), total)])

@@ -12,16 +12,18 @@ use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery};
-use flamelake_model::process::{ProcessFilter, SampleLabels, fingerprint};
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
 use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::top_k::{CallTrie, Demand, GlobalTopK, KnownTries, TopKOutcome, WholeTrees};
+use flamelake_model::top_k::{
+    CallTrie, CompleteTreeConditions, GlobalTopK, QuerierCachedTries, TopKOutcome, TopKRequest,
+};
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
-use flamelake_query_engine::{Merger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
@@ -62,10 +64,10 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
     let line = |stack: usize| {
         format!("main;lib.f{};s{service}.f{};s{service}.g{stack};lib.a;lib.b 1\n", stack % 3, stack % 17)
     };
-    let frame = FrameBuilder::cpu(&service_name).folded(&String::from_iter((0..stacks).map(line))).build();
+    let frame = FrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern(&frame, &mut ids);
+    table.intern_frame(&frame, &mut ids);
     let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
     ids.sort_unstable();
     let series = |pod: usize| {
@@ -102,7 +104,8 @@ struct World {
 
 impl World {
     async fn new(fleet: Fleet) -> Self {
-        let bucket = Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::once(), BucketDeps::default());
+        let bucket =
+            Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::single_attempt(), BucketDeps::default());
         let tenant = TenantId::anonymous();
         let mut services = Vec::from_iter(0..fleet.services);
         services.sort_by_key(ToString::to_string);
@@ -121,8 +124,8 @@ impl World {
         let deps = StoreGatewayDeps {
             bucket,
             symboliser: None,
-            memory: MemoryPressure::never(),
-            clock: FakeClock::default().shared(),
+            memory: MemoryPressure::unlimited(),
+            clock: FakeClock::default().to_shared_clock(),
             registry: registry.clone(),
         };
         let cache_bytes_max = ByteSize(fleet.cache_bytes as u64);
@@ -158,7 +161,7 @@ impl World {
     }
 
     async fn query_without_cache(&self, query: &PartialQuery) -> PartialResult {
-        let mut merger = Merger::new(query, u64::MAX);
+        let mut merger = PartialAnswerMerger::new(query, u64::MAX);
         for block in &self.blocks {
             merger.add(execute(block, query).await.unwrap()).unwrap();
         }
@@ -169,14 +172,14 @@ impl World {
     async fn check_flame_graph(&mut self, selection: &Selection, filter: &SampleFilter) {
         let whole = PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() };
         let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
-        let mut demand = Demand::first(MAX_NODES);
+        let mut demand = TopKRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(KnownTries::from_tries(self.known_tries.clone()));
-            demand.whole = Some(WholeTrees { bytes_max: self.fleet.offer_bytes, known });
+            let known = Arc::new(QuerierCachedTries::from_tries(self.known_tries.clone()));
+            demand.whole = Some(CompleteTreeConditions { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
-            self.known_tries.extend(trees.tries().filter(|trie| trie.is_received()).cloned());
+            self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_from_other_process()).cloned());
             match GlobalTopK::find([trees], MAX_NODES, &demand) {
                 TopKOutcome::Exact(top_k) => {
                     return assert_eq!(
@@ -209,7 +212,7 @@ fn select(selector: &str, first_minute: i64, last_minute: i64) -> Selection {
     }
 }
 
-fn by_service(selection: Selection, filter: SampleFilter, functions: FunctionMatch) -> FunctionSeriesQuery {
+fn by_service(selection: Selection, filter: SampleFilter, functions: FunctionSelector) -> FunctionSeriesQuery {
     FunctionSeriesQuery { selection, filter, functions, group_by: vec!["service_name".to_owned()], step_ms: 1 }
 }
 
@@ -222,8 +225,8 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
     let before = world.computed_sums();
     let selection = select("{}", 16, 999);
     let filter = SampleFilter::default();
-    let totals = by_service(selection.clone(), filter.clone(), FunctionMatch::All).over_whole_range();
-    let table = PartialQuery::FunctionSums { selection, filter, functions: FunctionMatch::All };
+    let totals = by_service(selection.clone(), filter.clone(), FunctionSelector::All).with_range_as_single_bucket();
+    let table = PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All };
     for query in [table, PartialQuery::FunctionSeries(totals)] {
         world.query(&query).await;
         let reused = world.metric("partition_sums_reused_total");
@@ -243,9 +246,9 @@ async fn a_removed_tenant_leaves_the_caches() {
     world.refresh("{}", 0).await;
     let held = |world: &World| ["cache_bytes", "result_cache_bytes"].map(|name| world.metric(name));
     let before = held(&world);
-    world.gateway.forget(&TenantId::parse("other").unwrap()).await;
+    world.gateway.evict_tenant_caches(&TenantId::parse("other").unwrap()).await;
     assert!(held(&world) == before && !before.contains(&0), "{before:?}");
-    world.gateway.forget(&TenantId::anonymous()).await;
+    world.gateway.evict_tenant_caches(&TenantId::anonymous()).await;
     assert_eq!(held(&world), [0, 0]);
 }
 
@@ -328,8 +331,9 @@ fn random_filter(random: &mut impl Rng) -> SampleFilter {
             filter.stacks = Some(Arc::new(stacks));
         }
         5 | 6 => {
-            let sample_labels = SampleLabels::default();
-            let process = fingerprint(&sample_labels.process_of(&labels(1, random.random_range(0..PODS))));
+            let sample_labels = SampleLabelNames::default();
+            let process =
+                fingerprint_process(&sample_labels.process_labels_of(&labels(1, random.random_range(0..PODS))));
             let ranges = [(process, vec![(random.random_range(0..6) * 20 * MINUTE_MS, i64::MAX)])].into();
             filter.processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
         }
@@ -355,12 +359,12 @@ async fn no_query_gets_the_sums_of_another() {
             let table = PartialQuery::FunctionSums {
                 selection: selection.clone(),
                 filter: filter.clone(),
-                functions: FunctionMatch::All,
+                functions: FunctionSelector::All,
             };
             let names =
                 Vec::from_iter(["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)));
-            let totals = by_service(selection, filter, FunctionMatch::Names(names.into_iter().collect()));
-            for query in [table, PartialQuery::FunctionSeries(totals.over_whole_range())] {
+            let totals = by_service(selection, filter, FunctionSelector::Names(names.into_iter().collect()));
+            for query in [table, PartialQuery::FunctionSeries(totals.with_range_as_single_bucket())] {
                 let expected = format!("{:?}", world.query_without_cache(&query).await);
                 assert_eq!(format!("{:?}", world.query(&query).await), expected, "{query:?}");
             }

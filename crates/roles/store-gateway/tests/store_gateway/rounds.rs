@@ -13,16 +13,16 @@ use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{DotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
 use flamelake_model::query::{
     ExemplarKind, PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
-use flamelake_query_engine::{BlockPlan, execute};
+use flamelake_query_engine::{BlockReadPlan, execute};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
@@ -62,7 +62,7 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
     let stacks: String = (0..48).map(|leaf| format!("main;{service_name}.step{};leaf{leaf} 1\n", leaf % 5)).collect();
     let mut table = SymbolTable::new();
     let mut stacks_of = Vec::new();
-    table.intern(&FrameBuilder::cpu(&service_name).folded(&stacks).build(), &mut stacks_of);
+    table.intern_frame(&FrameBuilder::cpu(&service_name).folded_stacks(&stacks).build(), &mut stacks_of);
     let labels = [("service_name", &*service_name), ("__profile_type__", CPU), ("pod", &format!("pod-{service}"))];
     let mut series = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
     for profile in 0..shape.profiles as i64 {
@@ -116,24 +116,24 @@ struct World {
 
 impl World {
     async fn new(blocks: &[FinishedBlock]) -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let deps = BucketDeps::new(SystemClock::shared(), &registry);
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), deps);
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), deps);
         for block in blocks {
             for (name, bytes) in &block.files {
                 let folder = block_folder(&TenantId::anonymous(), block.meta.ulid);
                 bucket.put(&format!("{folder}{name}"), bytes.clone()).await.unwrap();
             }
         }
-        faults.plan(Operation::Get, "", 0, 1_000_000, Fault::Delay(LATENCY));
+        faults.inject_for_keys(StorageOperation::Get, "", 0, 1_000_000, StorageFault::Delay(LATENCY));
         Self { bucket, registry, blocks: blocks.iter().map(|block| block.meta.ulid.to_string()).collect() }
     }
 
     /// A new store-gateway with an empty cache.
     fn gateway(&self, config: StoreGatewayConfig) -> StoreGateway {
-        self.gateway_with(config, MemoryPressure::never())
+        self.gateway_with(config, MemoryPressure::unlimited())
     }
 
     fn gateway_with(&self, config: StoreGatewayConfig, memory: MemoryPressure) -> StoreGateway {
@@ -209,7 +209,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
         selection: one(),
         group_by: Vec::new(),
         step_ms: 15_000,
-        kind: DotKind::Span,
+        kind: HeatmapDotKind::Span,
         labels: false,
     });
     let anything = Selection { profile_type: None, ..all() };
@@ -244,7 +244,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
 /// The stacks of a flame graph answer; empty for other answers.
 fn stacks(answer: &PartialAnswer) -> std::collections::BTreeMap<String, i64> {
     let PartialResult::Tree(tree) = &answer.result else { return Default::default() };
-    tree.stacks()
+    tree.folded_stacks()
 }
 
 /// Runs each query on a new store-gateway, first with a cold and then with a warm cache.
@@ -353,10 +353,11 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
         let exemplars = ExemplarKind::None;
         PartialQuery::TimeSeries(TimeSeriesQuery { selection: all(), filter, group_by, step_ms, exemplars })
     };
-    let dots = HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: DotKind::Profile, labels: false };
+    let dots =
+        HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: HeatmapDotKind::Profile, labels: false };
     for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
-        let plan = BlockPlan::new(&reader, &reader, &query).await.unwrap().unwrap();
-        assert!(plan.estimate_work(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
+        let plan = BlockReadPlan::new(&reader, &reader, &query).await.unwrap().unwrap();
+        assert!(plan.estimate_partition_cost(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
         let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let whole = execute(&reader, &query).await.unwrap();
         assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");

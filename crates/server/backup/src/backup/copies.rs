@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anyhow::Context as _;
-use flamelake_block::meta::{Ulid, check_checksum};
+use flamelake_block::meta::{Ulid, has_valid_checksum};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, ObjectEntry};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::Backup;
+use super::BackupRequest;
 use crate::index::{IndexEntry, OwnedObjects};
 use crate::manifest::Part;
 use crate::objects::{Digest, ExpectedContent, SourceObject, is_missing_or_damaged};
 use crate::stored_block::{StoredBlock, block_json_key, parse_block_key};
-use crate::{Progress, Reporter};
+use crate::{ProgressCounters, ProgressReporter};
 
 /// Maximum number of documents or blocks of one tenant that are copied at the same time.
 pub(super) const OBJECTS_AT_ONCE: usize = 4;
@@ -23,7 +23,7 @@ const SELF_CHECKED_BYTES_MAX: u64 = 8 << 20;
 /// The backup's existing objects for one tenant, or for the directory of tenants and tokens.
 #[derive(Debug)]
 pub(super) struct BackupObjects<'a> {
-    request: &'a Backup<'a>,
+    request: &'a BackupRequest<'a>,
     owner: &'a str,
     /// The objects of the last snapshot, by key.
     earlier: HashMap<&'a str, &'a IndexEntry>,
@@ -38,7 +38,7 @@ pub(super) struct BackupObjects<'a> {
 impl<'a> BackupObjects<'a> {
     /// `owner` is a tenant's name, or `@directory` for the list of tenants and tokens. `listed` has the objects that the backup currently
     /// stores for it.
-    pub(super) fn new(request: &'a Backup<'a>, owner: &'a str, listed: Vec<ObjectEntry>) -> Self {
+    pub(super) fn new(request: &'a BackupRequest<'a>, owner: &'a str, listed: Vec<ObjectEntry>) -> Self {
         let mut blocks_modified_ms = HashMap::<Ulid, i64>::new();
         for (block, entry) in listed.iter().filter_map(|entry| Some((parse_block_key(&entry.key)?, entry))) {
             let newest = blocks_modified_ms.entry(block).or_insert(i64::MIN);
@@ -75,7 +75,7 @@ impl<'a> BackupObjects<'a> {
     }
 
     async fn store_document(&self, document: &IndexEntry) -> anyhow::Result<IndexEntry> {
-        let Backup { storage, backup, report, .. } = self.request;
+        let BackupRequest { storage, backup, report, .. } = self.request;
         let key = document.key.as_str();
         let held = self.read_digest(key).await?;
         let is_intact = |earlier: &&IndexEntry| held.as_ref().is_some_and(|held| held.sha256 == earlier.sha256);
@@ -138,7 +138,7 @@ impl<'a> BackupObjects<'a> {
     }
 
     pub(super) async fn copy_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<IndexEntry> {
-        let Backup { storage, backup, report, .. } = self.request;
+        let BackupRequest { storage, backup, report, .. } = self.request;
         StoredBlock::open(&storage.bucket, tenant, block).await?.copy_to(&backup.bucket, *report).await?;
         self.verify_block(tenant, block).await.context("cannot verify the block after copying it to the backup")
     }
@@ -157,7 +157,7 @@ impl<'a> BackupObjects<'a> {
 /// Copies a document to a key derived from its checksum. Older snapshots read it there after the original key was overwritten or deleted.
 pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &IndexEntry) -> anyhow::Result<()> {
     let key = objects.checksum_key(&document.sha256);
-    objects.copy(document, objects.bucket, &key, Reporter::silent(&Progress::default())).await.map(drop)
+    objects.copy(document, objects.bucket, &key, ProgressReporter::silent(&ProgressCounters::default())).await.map(drop)
 }
 
 /// Whether an object does not match the checksum embedded in it. Only the records of changes to tenants and tokens, and the objects of
@@ -166,5 +166,5 @@ async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bo
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum
         && document.bytes <= SELF_CHECKED_BYTES_MAX
-        && check_checksum(&bucket.get(&document.key).await?) != Some(true))
+        && has_valid_checksum(&bucket.get(&document.key).await?) != Some(true))
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 
 use super::copies::BackupObjects;
-use super::{Backup, Run};
+use super::{BackupRequest, Run};
 use crate::index::IndexEntry;
 use crate::layout::{ADMIN, ATTEMPTS_MAX};
 use crate::manifest::{DIRECTORY, Part};
@@ -15,7 +15,7 @@ use crate::objects::{is_missing_or_damaged, is_not_found};
 #[derive(Debug)]
 pub(super) struct LastDirectory<'a> {
     part: &'a Part,
-    pub(super) directory: DirectoryCopy,
+    pub(super) directory: TenantDirectoryCopy,
     documents: Vec<IndexEntry>,
 }
 
@@ -33,7 +33,7 @@ impl Run<'_> {
         Ok(None)
     }
 
-    pub(super) async fn copy_directory(&self, directory: &DirectoryCopy) -> anyhow::Result<Part> {
+    pub(super) async fn copy_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Part> {
         let last = self.read_last_directory().await?;
         for _ in 1..ATTEMPTS_MAX {
             match self.copy_admin_folder(directory, last.as_ref()).await {
@@ -47,17 +47,17 @@ impl Run<'_> {
 
     async fn copy_admin_folder(
         &self,
-        directory: &DirectoryCopy,
+        directory: &TenantDirectoryCopy,
         last: Option<&LastDirectory<'_>>,
     ) -> anyhow::Result<Part> {
-        let Backup { storage, backup, .. } = self.request;
+        let BackupRequest { storage, backup, .. } = self.request;
         let mut copies = BackupObjects::new(self.request, DIRECTORY, backup.bucket.list(ADMIN).await?);
         if let Some(last) = last {
             copies.continue_from(last.part, &last.documents);
         }
         // Always verify the change records from which the list of tenants and tokens is built. One damaged byte would make a restored
         // server refuse all tenants.
-        copies.distrust(|key| directory.needs_change(key));
+        copies.distrust(|key| directory.is_key_of_needed_change(key));
 
         let mut index = storage.list_directory(directory).await?;
         index.objects = copies.store_documents(&index.objects).await?;
@@ -69,7 +69,7 @@ impl Run<'_> {
                 Err(error) => return Err(error),
             }
         }
-        directory.write_version(&backup.bucket).await?;
+        directory.write_version_marker(&backup.bucket).await?;
 
         let intact = last.map(|last| last.part.index.as_str());
         let index = backup.objects_of(DIRECTORY).write_index(index, intact).await?;

@@ -8,12 +8,12 @@ use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 
 use super::tenant::LastCopy;
-use super::{Backup, Run};
+use super::{BackupRequest, Run};
 use crate::manifest::Manifest;
 
 const ADVICE: &str = "Restore from it, back up to another place, or overwrite it with --replace";
 
-impl Backup<'_> {
+impl BackupRequest<'_> {
     /// Fails if no server has ever written to the storage. A wrong prefix or an unmounted volume would otherwise be backed up as empty.
     pub(super) async fn check_source(&self) -> anyhow::Result<()> {
         let folders = self.storage.bucket.list_folders("").await?;
@@ -30,7 +30,7 @@ impl Run<'_> {
     /// Fails if the storage is not the installation that the previous snapshot was taken from, or has lost its tenants. With `--replace`,
     /// the run continues and starts a new series of snapshots.
     pub(super) async fn check_installation(&mut self, stored: &BTreeSet<TenantId>) -> anyhow::Result<()> {
-        let Backup { storage, tenants: named, force_replace, .. } = self.request;
+        let BackupRequest { storage, tenants: named, force_replace, .. } = self.request;
         let backed_up = self.read_last_directory().await?.map(|last| last.directory).unwrap_or_default();
         // A restore of an earlier snapshot leaves the tenants that were created later without profiles. Do not count them, or erased
         // tenants, as lost.
@@ -128,7 +128,7 @@ impl Run<'_> {
         let is_old_range = |range: &LogRange| range.from < last.state.watermark(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
         let counted = state.blocks.values().filter(|meta| is_restored || is_old(meta));
-        self.check_drop(tenant, counted.map(|meta| meta.profiles()).sum(), last.count_lasting())
+        self.check_drop(tenant, counted.map(|meta| meta.profile_count()).sum(), last.count_lasting())
     }
 
     /// Whether the tenant was restored after its last snapshot.

@@ -1,17 +1,17 @@
 //! Upgrades a backup of release 0.2.0 by writing its first manifest, which turns it into an ordinary snapshot. No object is copied or
 //! moved.
 
-use flamelake_admin::DirectoryCopy;
+use flamelake_admin::TenantDirectoryCopy;
 use flamelake_model::{ErrorCode, TenantId};
 
-use super::Backup;
+use super::BackupRequest;
 use crate::history::History;
 use crate::index::{Index, IndexEntry};
 use crate::manifest::{DIRECTORY, MANIFESTS, Manifest, Part};
 use crate::place::PlaceKind;
 use crate::stored_block::block_json_key;
 
-impl Backup<'_> {
+impl BackupRequest<'_> {
     pub(super) async fn adopt_mirror(&self) -> anyhow::Result<()> {
         // An interrupted run may have written the manifest already, but not yet the marker object which says that this backup has
         // manifests.
@@ -30,7 +30,7 @@ impl Backup<'_> {
                 manifest.tenants.insert(name, Part { index, verified_ms: Some(i64::MIN), ..part });
             }
         }
-        match DirectoryCopy::read(&self.backup.bucket).await {
+        match TenantDirectoryCopy::read(&self.backup.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 self.report.note(format!(
                     "the tenants and tokens in the backup are damaged, and will be copied again: {}",
@@ -49,7 +49,7 @@ impl Backup<'_> {
     /// Writes the index of a tenant, and returns its checksum. Returns `None` if the tenant's first backup was interrupted.
     async fn index_tenant(&self, tenant: &TenantId) -> anyhow::Result<Option<String>> {
         let Self { backup, report, .. } = self;
-        if backup.catalog.read_copy(tenant).await?.is_some_and(|state| state.version == 0) {
+        if backup.catalog.read_backup_copy(tenant).await?.is_some_and(|state| state.version == 0) {
             return Ok(None);
         }
         let (state, mut objects) = backup.read_tenant(tenant, PlaceKind::Mirror, *report).await?;

@@ -14,7 +14,7 @@ use futures::stream::{self, StreamExt as _};
 
 use super::copies::keep_by_checksum;
 use super::expiry::{self, SnapshotDecision};
-use super::{Backup, BackupOutcomes, TENANTS_AT_ONCE};
+use super::{BackupOutcomes, BackupRequest, TENANTS_AT_ONCE};
 use crate::format_timestamp;
 use crate::history::History;
 use crate::index::{BY_CHECKSUM, Index, IndexEntry};
@@ -53,7 +53,7 @@ impl Leases<'_> {
     }
 }
 
-impl Backup<'_> {
+impl BackupRequest<'_> {
     /// Removes expired snapshots and their objects. The last manifest of `history` must be the one that this run has written.
     pub(super) async fn prune(
         &self,
@@ -267,12 +267,12 @@ impl Backup<'_> {
         }
         let mut state = match &named.newest {
             Some(index) => index.catalog()?,
-            None => CatalogState::default().into_copy(),
+            None => CatalogState::default().into_backup_copy(),
         };
         let older = named.blocks.iter().filter(|block| !state.blocks.contains_key(block));
         state.removed = BTreeMap::from_iter(older.map(|block| (*block, 0)));
-        if backup.catalog.read_copy(tenant).await?.as_ref() != Some(&state) {
-            backup.catalog.write_copy(tenant, &state).await?;
+        if backup.catalog.read_backup_copy(tenant).await?.as_ref() != Some(&state) {
+            backup.catalog.write_backup_copy(tenant, &state).await?;
         }
         files.retain(|entry| parse_block_key(&entry.key).is_some_and(|block| !named.blocks.contains(&block)));
         Ok(files)

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::{RECEIPT, REWRITTEN};
+use flamelake_catalog::delete_objects::{RECEIPT_FILE, REWRITTEN_FILE};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::copies::{BackupObjects, OBJECTS_AT_ONCE};
-use super::{Backup, Run};
-use crate::Event;
+use super::{BackupRequest, Run};
+use crate::ProgressEvent;
 use crate::index::{Index, IndexEntry};
 use crate::layout::ATTEMPTS_MAX;
 use crate::manifest::Part;
@@ -36,7 +36,7 @@ impl LastCopy<'_> {
     /// Counts the profiles in this copy of the tenant. Blocks that the retention was about to delete are left out.
     pub(super) fn count_lasting(&self) -> u64 {
         let lasting = self.state.blocks.values().filter(|meta| !self.index.expiring.contains(&meta.ulid));
-        lasting.map(|meta| meta.profiles()).sum()
+        lasting.map(|meta| meta.profile_count()).sum()
     }
 }
 
@@ -46,7 +46,7 @@ impl Run<'_> {
             !self.request.backup.catalog.has_commits(tenant).await?,
             "a server has used the backup as its storage: back up to another place"
         );
-        if self.directory.settings_of(tenant).has_unfinished_restore() {
+        if self.directory.tenant_settings(tenant).has_unfinished_restore() {
             self.request
                 .report
                 .note(format!("{tenant}: a restore into this tenant has not finished: run that restore again"));
@@ -64,7 +64,7 @@ impl Run<'_> {
 
     /// Reads the tenant's newest intact copy in the backup. Damaged copies are skipped, so that they cannot prevent a new snapshot.
     async fn read_last_copy(&self, tenant: &TenantId) -> anyhow::Result<Option<LastCopy<'_>>> {
-        let Backup { backup, report, .. } = self.request;
+        let BackupRequest { backup, report, .. } = self.request;
         for part in self.list_earlier_parts(tenant.as_str()) {
             match backup.objects_of(tenant.as_str()).read_index(&part.index).await {
                 Ok(index) => return Ok(Some(LastCopy { part, state: index.catalog()?, index })),
@@ -89,7 +89,7 @@ impl Run<'_> {
     }
 
     async fn copy_current_state(&self, tenant: &TenantId, last: Option<&LastCopy<'_>>) -> anyhow::Result<Part> {
-        let Backup { storage, backup, report, .. } = self.request;
+        let BackupRequest { storage, backup, report, .. } = self.request;
         let (mut state, documents) = storage.read_tenant(tenant, PlaceKind::Storage, *report).await?;
         let copies = self.list_copies(tenant, last.map(|last| (last.part, &last.index))).await?;
 
@@ -111,11 +111,11 @@ impl Run<'_> {
         // Copy the objects that mark a delete request as finished only after the catalog. Until then the backup has the previous catalog,
         // whose blocks still hold the deleted rows.
         let is_end_of_delete =
-            |document: &IndexEntry| document.key.ends_with(REWRITTEN) || document.key.ends_with(RECEIPT);
+            |document: &IndexEntry| document.key.ends_with(REWRITTEN_FILE) || document.key.ends_with(RECEIPT_FILE);
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
         let mut objects = copies.store_documents(&documents).await?;
-        if backup.catalog.read_copy(tenant).await?.map(CatalogState::into_copy).as_ref() != Some(&state) {
-            backup.catalog.write_copy(tenant, &state).await?;
+        if backup.catalog.read_backup_copy(tenant).await?.map(CatalogState::into_backup_copy).as_ref() != Some(&state) {
+            backup.catalog.write_backup_copy(tenant, &state).await?;
         }
         objects.extend(copies.store_documents(&ends_of_deletes).await?);
         objects.extend(blocks.into_values());
@@ -128,10 +128,10 @@ impl Run<'_> {
             at_ms: self.at_ms,
             keep_ms: Some(self.keep_ms_of(tenant.as_str())),
             restored_ms: Some(self.restore_times.get(tenant.as_str()).copied().unwrap_or(0)),
-            settings: self.directory.settings_of(tenant),
+            settings: self.directory.tenant_settings(tenant),
             ..Part::measure(&state)
         };
-        (report.listener)(Event::Copied {
+        (report.listener)(ProgressEvent::Copied {
             tenant: tenant.clone(),
             blocks: state.blocks.len(),
             profiles: part.profiles,
@@ -163,7 +163,7 @@ impl Run<'_> {
         copies: &BackupObjects<'_>,
         stored: &mut BlockEntries,
     ) -> anyhow::Result<()> {
-        let Backup { backup, report, .. } = self.request;
+        let BackupRequest { backup, report, .. } = self.request;
         let wanted = Vec::from_iter(state.blocks.keys().copied().filter(|block| !stored.contains_key(block)));
         if wanted.is_empty() {
             return Ok(());
@@ -206,7 +206,7 @@ impl Run<'_> {
         let continues = |state: &CatalogState, meta: &BlockMeta| {
             let is_known = |log: &String| state.covered.contains_key(log) || is_logged(log);
             !meta.log_ranges.is_empty()
-                && state.accepts_flush(meta)
+                && state.can_commit_flushed_block(meta)
                 && meta.log_ranges.iter().all(|range| is_known(&range.log))
         };
         // The blocks of a log must be added in order. Each added block advances the log's last stored segment, which allows the next block
@@ -217,7 +217,7 @@ impl Run<'_> {
         {
             tried.insert(meta.ulid);
             if let Some(entry) = copies.find_block(tenant, meta.ulid).await? {
-                state.add_flush(meta);
+                state.add_flushed_block(meta);
                 entries.insert(meta.ulid, entry);
             }
         }

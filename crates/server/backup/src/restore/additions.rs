@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
-use flamelake_admin::RestoreCredit;
+use flamelake_admin::RestoredProfilesRecorder;
 use flamelake_block::meta::{LogRange, Ulid};
 use flamelake_block::writer::block_folder;
-use flamelake_catalog::delete_objects::{Fence, REQUEST, REWRITTEN};
+use flamelake_catalog::delete_objects::{DeleteCutoff, REQUEST_FILE, REWRITTEN_FILE};
 use flamelake_catalog::{Commit, CommitOutcome};
 use futures::stream::{self, StreamExt as _};
 
@@ -23,7 +23,7 @@ use super::deletes::{delete_key, parse_delete_key};
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use super::{OBJECTS_AT_ONCE, Restore};
+use super::{OBJECTS_AT_ONCE, RestoreRequest};
 use crate::objects::{is_missing_or_damaged, put};
 use crate::progress::count;
 use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
@@ -56,7 +56,7 @@ impl Transfer<'_> {
         // rows. Their fence (the log positions to which they apply) is empty, so they remove no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
-            self.store_delete(&delete.request, &Fence::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
+            self.store_delete(&delete.request, &DeleteCutoff::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Transfer<'_> {
         let undone = self.plan.deletes.iter().filter(|delete| delete.is_named);
         for id in undone.map(|delete| delete.id).filter(|id| self.plan.target.deletes.contains(id)) {
             ensure!(
-                bucket.head(&delete_key(&self.target.tenant, id, REWRITTEN)).await?.is_some(),
+                bucket.head(&delete_key(&self.target.tenant, id, REWRITTEN_FILE)).await?.is_some(),
                 "delete {id} is still rewriting blocks and cannot be undone yet: wait until its state is `purging`, and run the restore again"
             );
         }
@@ -141,7 +141,7 @@ impl Transfer<'_> {
         census: &Census<'_>,
         own_flushes: &LogRange,
     ) -> anyhow::Result<Option<Upload>> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
         // If the catalog still lists this block, repair its files in place. With a new block, queries would keep reading the damaged one
         // too.
@@ -171,8 +171,13 @@ impl Transfer<'_> {
         Ok(Some(Upload { source, stored, id }))
     }
 
-    async fn commit(&self, upload: Upload, mut range: LogRange, credit: &mut RestoreCredit) -> anyhow::Result<()> {
-        let Restore { storage, report, .. } = self.run.request;
+    async fn commit(
+        &self,
+        upload: Upload,
+        mut range: LogRange,
+        credit: &mut RestoredProfilesRecorder,
+    ) -> anyhow::Result<()> {
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let Upload { source, stored, id } = upload;
         let target = &self.target.tenant;
         self.check_life().await?;
@@ -184,7 +189,7 @@ impl Transfer<'_> {
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;
 
-        credit.announce(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
+        credit.record_block_before_restore(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
         let covered = [(range.log.clone(), (range.from, range.to))].into();
         let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
         // Once `block.json` exists, the sweeper commits the block if this run is interrupted.
@@ -209,7 +214,7 @@ impl Transfer<'_> {
     async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {
-            if let Some((id, REQUEST)) = parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id)) {
+            if let Some((id, REQUEST_FILE)) = parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id)) {
                 bail!(
                     "delete {id} was accepted during the restore, and may have missed restored profiles: request the delete again, and then repeat this command"
                 );

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use flamelake_block::meta::{BlockMeta, LogRange, Period, Ulid};
+use flamelake_block::meta::{BlockMeta, LogRange, TimePeriod, Ulid};
 use flamelake_block::reader::{BlockReader, ReadRequirements};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
@@ -41,7 +41,7 @@ pub(super) struct Census<'a> {
 #[derive(Clone, Copy, Debug)]
 struct Window<'a> {
     services: &'a BTreeSet<String>,
-    period: Period,
+    period: TimePeriod,
 }
 
 /// The error for a block of the target that was merged and deleted while it was being read. The comparison is then retried.
@@ -87,7 +87,7 @@ impl<'a> Census<'a> {
                 // The block cannot be read, so take its number of profiles from the catalog. They count as expected and not found.
                 Err(error) if is_missing_or_damaged(&error) => {
                     self.transfer.faults.add_block(block.meta.ulid, &error);
-                    tally.expected += block.meta.profiles();
+                    tally.expected += block.meta.profile_count();
                 }
                 Err(error) => return Err(error),
             }
@@ -140,7 +140,7 @@ impl<'a> Census<'a> {
         services: &BTreeSet<String>,
         own_flushes: Option<&LogRange>,
     ) -> anyhow::Result<ComparedRows> {
-        let exact = Period { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
+        let exact = TimePeriod { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
         let hours = to_whole_hours(exact);
         let is_near =
             |other: &&LocatedBlock| overlaps(&other.meta, hours) && other.meta.shard.overlaps(block.meta.shard);
@@ -263,7 +263,7 @@ async fn read_rows(
                 found.push((entries[number as usize].labels.clone(), rows.to_vec()));
             };
             reader.profiles(part, &series, from, to, &mut collect).await?;
-            reader.forget(part);
+            reader.evict_partition(part);
         }
     }
     Ok(found)
@@ -272,7 +272,7 @@ async fn read_rows(
 fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
     // A very large hourly sum is stored as several rows, and only the first counts its profiles. Count at least 1 for each row, so that a
     // missing one is noticed.
-    let profiles = hourly::to_summary(row, hourly::is_hourly(series)).pushes.max(1);
+    let profiles = hourly::row_to_push_summary(row, hourly::is_hourly_sum(series)).pushes.max(1);
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }
 
@@ -297,13 +297,13 @@ fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
     groups
 }
 
-fn overlaps(block: &BlockMeta, period: Period) -> bool {
+fn overlaps(block: &BlockMeta, period: TimePeriod) -> bool {
     block.min_time_ns <= period.last_ns && period.first_ns <= block.max_time_ns
 }
 
-fn to_whole_hours(period: Period) -> Period {
+fn to_whole_hours(period: TimePeriod) -> TimePeriod {
     let start_of_hour = |time_ns: i64| time_ns.saturating_sub(time_ns.rem_euclid(HOUR_NS));
-    Period {
+    TimePeriod {
         first_ns: start_of_hour(period.first_ns),
         last_ns: start_of_hour(period.last_ns).saturating_add(HOUR_NS - 1),
     }

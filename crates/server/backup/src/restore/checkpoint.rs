@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::Fence;
+use flamelake_catalog::delete_objects::DeleteCutoff;
 use futures::stream::{self, StreamExt as _};
 
 use super::deletes::parse_delete_key;
@@ -16,7 +16,7 @@ use super::plan::restoring_key;
 use super::rewrite::DeleteResult;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use super::{OBJECTS_AT_ONCE, Restore};
+use super::{OBJECTS_AT_ONCE, RestoreRequest};
 use crate::index::IndexEntry;
 use crate::manifest::Part;
 use crate::objects::{is_missing_or_damaged, put};
@@ -36,7 +36,7 @@ struct CopiedBlock {
 impl Transfer<'_> {
     /// Writes the tenant's blocks, documents and catalog. Returns the blocks that are damaged in the backup, and so in the storage too.
     pub(super) async fn write_checkpoint(&self, is_billed_already: bool) -> anyhow::Result<BTreeSet<Ulid>> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let snapshot = &self.plan.snapshot;
         let tenant = &snapshot.tenant;
         // The marker allows the next restore to overwrite this tenant's objects if this run is interrupted.
@@ -57,7 +57,7 @@ impl Transfer<'_> {
             if is_damaged {
                 damaged.insert(source);
             } else if let Some(meta) = meta.filter(|_| !is_billed_already) {
-                credit.announce(&storage.bucket, tenant, &meta, &CatalogState::default()).await?;
+                credit.record_block_before_restore(&storage.bucket, tenant, &meta, &CatalogState::default()).await?;
             }
             for (key, content) in records {
                 put(&storage.bucket, &key, content, *report).await?;
@@ -66,8 +66,8 @@ impl Transfer<'_> {
         }
         written.extend(self.write_documents(&catalog).await?);
 
-        storage.catalog.write_copy(tenant, &catalog).await?;
-        let stored = storage.catalog.read_copy(tenant).await?;
+        storage.catalog.write_backup_copy(tenant, &catalog).await?;
+        let stored = storage.catalog.read_backup_copy(tenant).await?;
         ensure!(
             stored.as_ref() == Some(&catalog),
             "verification failed: the tenant's catalog does not match what was just written"
@@ -77,7 +77,7 @@ impl Transfer<'_> {
     }
 
     async fn store_block(&self, block: &LocatedBlock) -> anyhow::Result<CopiedBlock> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let id = block.meta.ulid;
         let error = match self.copy_without_deleted_rows(block).await {
             Err(error) if is_missing_or_damaged(&error) => error,
@@ -110,7 +110,7 @@ impl Transfer<'_> {
 
     /// Copies the block to the storage under the same id, unless an intact copy is already there.
     pub(super) async fn copy_under_own_id(&self, block: &LocatedBlock) -> anyhow::Result<()> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let verify = async || StoredBlock::open(&storage.bucket, &block.tenant, block.meta.ulid).await?.verify().await;
         match verify().await {
             Err(error) if is_missing_or_damaged(&error) => {
@@ -131,7 +131,7 @@ impl Transfer<'_> {
 
         let mut keys = Vec::from_iter(documents.iter().map(|document| document.key.clone()));
         for delete in deletes.iter().filter(|delete| delete.is_applied() && delete.fence.is_none()) {
-            let fence = Fence::new(delete.request.at_ms, catalog.version, catalog.log_ends());
+            let fence = DeleteCutoff::new(delete.request.at_ms, catalog.version, catalog.last_flushed_segments());
             keys.extend(self.store_delete(&delete.request, &fence).await?);
         }
         Ok(keys)
@@ -140,7 +140,7 @@ impl Transfer<'_> {
     /// Deletes the tenant's objects that this run did not write. An interrupted run may have restored another snapshot, or rewritten blocks
     /// under other ids.
     async fn remove_leftovers(&self, catalog: &CatalogState, written: &BTreeSet<String>) -> anyhow::Result<()> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let tenant = &self.target.tenant;
         let mut left = [storage.list_documents(tenant).await?, storage.list_deletes(tenant).await?].concat();
         left.retain(|entry| !written.contains(&entry.key));

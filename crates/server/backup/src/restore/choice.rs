@@ -76,9 +76,9 @@ pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
-    let life_before = TenantLife { tenant: tenant.clone(), number: candidates[before].settings.life() };
+    let life_before = TenantLife { tenant: tenant.clone(), number: candidates[before].settings.life_number() };
     let after = candidates[first_after].settings;
-    (after.life() == life_before.number || after.find_origin(&life_before).is_some()).then_some(before)
+    (after.life_number() == life_before.number || after.find_restore_origin(&life_before).is_some()).then_some(before)
 }
 
 /// Handles profiles that were deleted, restored, and deleted again. A snapshot taken between the first delete and the restore lacks these
@@ -104,13 +104,13 @@ fn add_snapshots_before_undone_deletes(
 /// the snapshot from which that restore was reading.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
-        let origins = candidates[position].settings.list_origins();
+        let origins = candidates[position].settings.list_restore_origins();
         for (life, _) in origins.filter(|(life, origin)| life.tenant == *tenant && !origin.is_complete) {
             // Find the snapshot from which the unfinished restore was reading. A tenant can be restored from its own snapshot, so skip the
             // snapshots that already record this restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
-                let origin = candidate.settings.find_origin(&life);
-                candidate.settings.life() == life.number && origin.is_none_or(|origin| origin.is_complete)
+                let origin = candidate.settings.find_restore_origin(&life);
+                candidate.settings.life_number() == life.number && origin.is_none_or(|origin| origin.is_complete)
             };
             chosen.extend(candidates[..position].iter().rposition(is_source));
         }

@@ -152,7 +152,7 @@ impl<'a> Hour<'a> {
     fn of(series: &'a Labels, row: &Row) -> Self {
         Self {
             service: series.value_or_empty(label_name::SERVICE_NAME),
-            profile_type: empty_profile::type_of(series),
+            profile_type: empty_profile::profile_type_of_series(series),
             is_empty: empty_profile::is_empty_series(series),
             hour: TimestampNs(row.time_ns).to_ms().0.div_euclid(HOUR_MS),
         }
@@ -174,7 +174,7 @@ impl Balance {
     /// Decides whether the target tenant has a row that must be restored and was not found by its id. The row may be part of an hourly sum,
     /// so this compares the totals of its hour.
     fn judge(&self, series: &Labels) -> Presence {
-        if !self.has_stored_sums && !hourly::is_hourly(series) {
+        if !self.has_stored_sums && !hourly::is_hourly_sum(series) {
             return Presence::Missing;
         }
         // A delete request cannot remove single profiles from an hourly sum, so the target tenant's total may still include deleted rows.
@@ -194,7 +194,7 @@ impl Balance {
 /// the snapshot's profiles. The result is empty if neither has hourly sums.
 fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
-    if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly) {
+    if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly_sum) {
         return hours;
     }
     // Add each id to the set when its row is counted, so that a row that is in two blocks counts only once.
@@ -203,7 +203,7 @@ fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
         for row in rows.iter().filter(|row| known.insert(row.id)) {
             let balance = hours.entry(Hour::of(series, row)).or_default();
             balance.stored = balance.stored.wrapping_add(row.total);
-            balance.has_stored_sums |= hourly::is_hourly(series);
+            balance.has_stored_sums |= hourly::is_hourly_sum(series);
         }
     }
     let mut known = BTreeMap::new();
@@ -243,7 +243,7 @@ mod tests {
             };
             let (letter, total) = word.trim_start_matches(['-', '!', '=']).split_at(1);
             let is_sum = letter.chars().all(char::is_uppercase);
-            let form = if is_sum { (label_name::HOURLY, "100") } else { ("pod", "a") };
+            let form = if is_sum { (label_name::HOURLY_SUM_WEIGHT, "100") } else { ("pod", "a") };
             let series = Labels::from_pairs([(label_name::SERVICE_NAME, "shop"), form]);
             let id = ProfileId([letter.as_bytes()[0]; 16]);
             let profiles = if is_sum { 3 } else { 1 };

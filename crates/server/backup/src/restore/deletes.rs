@@ -8,17 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, anyhow};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
-use flamelake_catalog::delete_objects::{self, FENCE, Fence, REQUEST, REWRITTEN, Request, UNDONE, decode};
+use flamelake_catalog::delete_objects::{
+    self, DeleteCutoff, FENCE_FILE, REQUEST_FILE, REWRITTEN_FILE, StoredDeleteRequest, UNDONE_FILE, verify_and_decode,
+};
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
 
 use super::permission::{Kinship, Life};
 use super::snapshot::TenantSnapshot;
-use super::{Restore, Run};
+use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
-use crate::{Place, format_timestamp};
+use crate::{DataLocation, format_timestamp};
 
 /// The objects of one delete, by name.
 type Folder = BTreeMap<String, IndexEntry>;
@@ -28,11 +30,11 @@ pub(super) type Folders = BTreeMap<Ulid, Folder>;
 #[derive(Debug)]
 pub(super) struct Delete {
     pub(super) id: Ulid,
-    pub(super) request: Request,
+    pub(super) request: StoredDeleteRequest,
     pub(super) predicate: DeletePredicate,
     /// The log positions up to which the delete applies, if the snapshot records them. With `None`, the delete began after the snapshot,
     /// and applies to all rows of the snapshot.
-    pub(super) fence: Option<Fence>,
+    pub(super) fence: Option<DeleteCutoff>,
     /// Whether an earlier restore has undone this delete.
     pub(super) is_undone: bool,
     /// Whether the operator has passed this delete to `--undo`.
@@ -67,8 +69,8 @@ pub(super) struct KnownDeletes {
 impl KnownDeletes {
     pub(super) fn add(&mut self, folders: &Folders) {
         let with = |name: &'static str| folders.iter().filter(move |(_, folder)| folder.contains_key(name));
-        self.requested.extend(with(REQUEST).map(|(id, _)| *id));
-        self.undone.extend(with(UNDONE).map(|(id, _)| *id));
+        self.requested.extend(with(REQUEST_FILE).map(|(id, _)| *id));
+        self.undone.extend(with(UNDONE_FILE).map(|(id, _)| *id));
     }
 }
 
@@ -82,17 +84,17 @@ pub(super) struct StoredDeletes {
 /// The deletes that one tenant has in one snapshot, or in the storage.
 #[derive(Debug)]
 struct DeleteSource<'a> {
-    place: &'a Place,
+    place: &'a DataLocation,
     tenant: TenantId,
     folders: Folders,
 }
 
 impl<'a> DeleteSource<'a> {
-    fn new(place: &'a Place, tenant: &TenantId, documents: impl IntoIterator<Item = IndexEntry>) -> Self {
+    fn new(place: &'a DataLocation, tenant: &TenantId, documents: impl IntoIterator<Item = IndexEntry>) -> Self {
         Self { place, tenant: tenant.clone(), folders: group_by_delete(documents) }
     }
 
-    async fn list(place: &'a Place, tenant: &TenantId) -> anyhow::Result<Self> {
+    async fn list(place: &'a DataLocation, tenant: &TenantId) -> anyhow::Result<Self> {
         Ok(Self::new(place, tenant, place.list_deletes(tenant).await?.into_iter().map(IndexEntry::from_listing)))
     }
 
@@ -108,7 +110,7 @@ impl<'a> DeleteSource<'a> {
     async fn read<T: DeserializeOwned>(&self, id: Ulid, name: &str) -> anyhow::Result<Option<T>> {
         let Some(object) = self.folders.get(&id).and_then(|folder| folder.get(name)) else { return Ok(None) };
         let bytes = self.place.objects_of(self.tenant.as_str()).read(object).await?;
-        decode(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
+        verify_and_decode(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
     }
 }
 
@@ -119,7 +121,7 @@ impl Run<'_> {
         version: PartVersion<'_>,
         stored: &[StoredDeletes],
     ) -> anyhow::Result<Vec<Delete>> {
-        let Restore { storage, backup, undo, .. } = self.request;
+        let RestoreRequest { storage, backup, undo, .. } = self.request;
         let own = DeleteSource::new(backup, &snapshot.tenant, snapshot.documents.iter().cloned());
         let mut later = self.list_newer_sources(snapshot, version).await?;
         for StoredDeletes { tenant, ignored } in stored {
@@ -130,20 +132,20 @@ impl Run<'_> {
         sources.iter().for_each(|source| known.add(&source.folders));
 
         let mut deletes = Vec::new();
-        for id in known.requested.into_iter().filter(|id| !own.has(*id, REWRITTEN)) {
+        for id in known.requested.into_iter().filter(|id| !own.has(*id, REWRITTEN_FILE)) {
             let request = read_request(&sources, id).await?;
             deletes.push(Delete {
                 id,
                 predicate: request.predicate()?,
                 request,
-                fence: own.read(id, FENCE).await?,
+                fence: own.read(id, FENCE_FILE).await?,
                 is_undone: known.undone.contains(&id),
                 is_named: undo.deletes.contains(&id),
             });
         }
         // Drop the requests named by `--undo` that began before the snapshot was taken. The snapshot already lacks their rows, so it cannot
         // bring them back.
-        deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST)));
+        deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST_FILE)));
         Ok(deletes)
     }
 
@@ -153,7 +155,7 @@ impl Run<'_> {
         snapshot: &TenantSnapshot,
         version: PartVersion<'_>,
     ) -> anyhow::Result<Vec<DeleteSource<'_>>> {
-        let Restore { backup, report, .. } = self.request;
+        let RestoreRequest { backup, report, .. } = self.request;
         let tenant = &snapshot.tenant;
         let versions = self.history.list_versions(tenant.as_str());
         let is_newer = |other: &&PartVersion<'_>| {
@@ -191,10 +193,10 @@ impl Run<'_> {
 }
 
 /// Reads the request of a delete from the last of the `sources` that has a readable copy.
-async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result<Request> {
+async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result<StoredDeleteRequest> {
     let mut outcome = Ok(None);
-    for source in sources.iter().rev().filter(|source| source.has(id, REQUEST)) {
-        outcome = source.read(id, REQUEST).await;
+    for source in sources.iter().rev().filter(|source| source.has(id, REQUEST_FILE)) {
+        outcome = source.read(id, REQUEST_FILE).await;
         if outcome.is_ok() {
             break;
         }
@@ -205,7 +207,7 @@ async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result
 }
 
 pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String {
-    format!("{}{delete}/{name}", delete_objects::folder(tenant))
+    format!("{}{delete}/{name}", delete_objects::deletes_folder(tenant))
 }
 
 /// Returns the delete that a key belongs to, and the name of the object.

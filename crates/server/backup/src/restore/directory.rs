@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::{DirectoryCopy, DirectoryRewind};
+use flamelake_admin::{TenantDirectoryCopy, TenantDirectoryRollback};
 use flamelake_model::{ErrorCode, TenantId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::{Restore, Run};
+use super::{RestoreRequest, Run};
 use crate::format_timestamp;
 use crate::index::IndexEntry;
 use crate::manifest::{DIRECTORY, Manifest, Part};
@@ -19,7 +19,7 @@ const DOCUMENTS_AT_ONCE: usize = 16;
 /// The tenants, tokens and usage records that a full restore writes to the storage.
 #[derive(Debug)]
 pub(super) struct WantedDirectory {
-    pub(super) records: DirectoryCopy,
+    pub(super) records: TenantDirectoryCopy,
     /// The usage records of the chosen snapshot, and the records of changes to tenants and tokens up to the newest snapshot.
     pub(super) documents: Vec<IndexEntry>,
     /// Whether every copy of the directory in the backup is damaged. `records` then contains only the settings of the tenants.
@@ -29,7 +29,7 @@ pub(super) struct WantedDirectory {
 /// The directory as it is stored in one snapshot.
 #[derive(Clone, Debug, Default)]
 struct DirectorySnapshot {
-    records: DirectoryCopy,
+    records: TenantDirectoryCopy,
     documents: Vec<IndexEntry>,
 }
 
@@ -43,7 +43,7 @@ impl Run<'_> {
         chosen: &Manifest,
         newest: &Manifest,
     ) -> anyhow::Result<WantedDirectory> {
-        let Restore { undo, report, .. } = self.request;
+        let RestoreRequest { undo, report, .. } = self.request;
         let now = self.read_newest_directory(newest).await?;
         let is_damaged = now.is_none();
         if is_damaged {
@@ -58,14 +58,14 @@ impl Run<'_> {
         add_named_tenants(&mut then.records, chosen);
         add_named_tenants(&mut now.records, newest);
 
-        let rewind = DirectoryRewind {
+        let rewind = TenantDirectoryRollback {
             then: &then.records,
             now: &now.records,
             tenants: &chosen.tenant_ids().collect(),
             undone_tenants: &undo.tenants,
             undone_tokens: &undo.tokens,
         };
-        let (records, notes) = rewind.apply()?;
+        let (records, notes) = rewind.build_restored_directory()?;
         notes.into_iter().for_each(|note| report.note(note));
         let documents = self.choose_documents(then.documents, now.documents).await?;
         Ok(WantedDirectory { records, documents, is_damaged })
@@ -134,15 +134,18 @@ impl Run<'_> {
 
     /// Returns the list of tenants and tokens that the destination already has. Returns `None` if it has none, or if the list came from
     /// this backup or from an interrupted restore.
-    pub(super) async fn read_own_directory(&self, wanted: &WantedDirectory) -> anyhow::Result<Option<DirectoryCopy>> {
-        let Restore { storage, backup, .. } = self.request;
+    pub(super) async fn read_own_directory(
+        &self,
+        wanted: &WantedDirectory,
+    ) -> anyhow::Result<Option<TenantDirectoryCopy>> {
+        let RestoreRequest { storage, backup, .. } = self.request;
         let Some(last) = storage.bucket.list(CHANGES).await?.pop() else { return Ok(None) };
         if let Some(change) = wanted.documents.iter().find(|document| document.key == last.key)
             && backup.objects_of(DIRECTORY).read(change).await? == storage.bucket.get(&last.key).await?
         {
             return Ok(None);
         }
-        match DirectoryCopy::read(&storage.bucket).await {
+        match TenantDirectoryCopy::read(&storage.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 bail!(
                     "the storage already has a list of tenants and tokens, which is damaged: restore into an empty storage"
@@ -153,7 +156,7 @@ impl Run<'_> {
     }
 
     pub(super) async fn write_directory(&self, chosen: &Manifest, wanted: &WantedDirectory) -> anyhow::Result<()> {
-        let Restore { storage, backup, report, .. } = self.request;
+        let RestoreRequest { storage, backup, report, .. } = self.request;
         let objects = backup.objects_of(DIRECTORY);
         let copy = async |document: &IndexEntry| {
             Box::pin(objects.copy(document, &storage.bucket, &document.key, *report)).await.map(drop)
@@ -161,23 +164,23 @@ impl Run<'_> {
         let copies = stream::iter(&wanted.documents).map(copy).buffer_unordered(DOCUMENTS_AT_ONCE);
         copies.try_collect::<()>().await.context("cannot restore the tenants, tokens and usage records")?;
         let action = format!("restore the snapshot of {}", format_timestamp(chosen.at_ms));
-        Ok(wanted.records.store(&storage.bucket, &storage.clock, &action).await?)
+        Ok(wanted.records.write_to_bucket(&storage.bucket, &storage.clock, &action).await?)
     }
 }
 
 /// Adds the tenant settings from `manifest` to `records`. A backup of selected tenants does not copy the list of tenants and tokens, so
 /// `records` may be older than the manifest, or empty.
-fn add_named_tenants(records: &mut DirectoryCopy, manifest: &Manifest) {
+fn add_named_tenants(records: &mut TenantDirectoryCopy, manifest: &Manifest) {
     for tenant in manifest.tenant_ids() {
         let part = &manifest.tenants[tenant.as_str()];
         let is_newer = manifest.directory.as_ref().is_none_or(|directory| directory.at_ms < part.at_ms);
         if is_newer || !records.has_tenant(&tenant) {
-            records.set_tenant(&tenant, &part.settings);
+            records.set_tenant_settings(&tenant, &part.settings);
         }
     }
     for (name, life) in &manifest.erased {
         if let Ok(tenant) = TenantId::parse(name) {
-            records.set_erased(&tenant, *life);
+            records.mark_tenant_erased(&tenant, *life);
         }
     }
 }

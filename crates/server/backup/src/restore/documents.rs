@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_catalog::delete_objects::{EMPTIED, FENCE, Fence, REQUEST, Request, encode};
+use flamelake_catalog::delete_objects::{
+    DeleteCutoff, EMPTIED_FILE_PREFIX, FENCE_FILE, REQUEST_FILE, StoredDeleteRequest, encode_with_checksum,
+};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::deletes::{delete_key, parse_delete_key};
 use super::transfer::Transfer;
-use super::{OBJECTS_AT_ONCE, Restore};
+use super::{OBJECTS_AT_ONCE, RestoreRequest};
 use crate::index::IndexEntry;
 use crate::layout::key_for_tenant;
 use crate::objects::{is_missing_or_damaged, put};
@@ -15,7 +17,7 @@ use crate::objects::{is_missing_or_damaged, put};
 impl Transfer<'_> {
     /// Copies documents to the storage. A damaged document is reported and skipped.
     pub(super) async fn copy_documents(&self, documents: &[&IndexEntry]) -> anyhow::Result<()> {
-        let Restore { storage, backup, report, .. } = self.run.request;
+        let RestoreRequest { storage, backup, report, .. } = self.run.request;
         let objects = backup.objects_of(self.plan.snapshot.tenant.as_str());
         let copy = async |document: &IndexEntry| {
             let key = key_for_tenant(&document.key, &self.target.tenant);
@@ -33,20 +35,24 @@ impl Transfer<'_> {
     }
 
     /// Stores a delete for the compactor to finish, and returns its keys.
-    pub(super) async fn store_delete(&self, request: &Request, fence: &Fence) -> anyhow::Result<[String; 2]> {
-        let Restore { storage, report, .. } = self.run.request;
-        let fence_key = delete_key(&self.target.tenant, request.id, FENCE);
-        let request_key = delete_key(&self.target.tenant, request.id, REQUEST);
+    pub(super) async fn store_delete(
+        &self,
+        request: &StoredDeleteRequest,
+        fence: &DeleteCutoff,
+    ) -> anyhow::Result<[String; 2]> {
+        let RestoreRequest { storage, report, .. } = self.run.request;
+        let fence_key = delete_key(&self.target.tenant, request.id, FENCE_FILE);
+        let request_key = delete_key(&self.target.tenant, request.id, REQUEST_FILE);
         // Write the fence (the log positions up to which the delete applies) first. Without it, the request would also remove rows that are
         // pushed after the restore.
-        put(&storage.bucket, &fence_key, encode(fence).into(), *report).await?;
-        put(&storage.bucket, &request_key, encode(request).into(), *report).await?;
+        put(&storage.bucket, &fence_key, encode_with_checksum(fence).into(), *report).await?;
+        put(&storage.bucket, &request_key, encode_with_checksum(request).into(), *report).await?;
         Ok([fence_key, request_key])
     }
 
     /// Adds the documents that the target tenant lacks. It is safe to call while servers are running.
     pub(super) async fn add_documents(&self) -> anyhow::Result<()> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
         let listed = [storage.list_documents(target).await?, storage.list_deletes(target).await?].concat();
         let present = BTreeSet::from_iter(listed.into_iter().map(|entry| entry.key));
@@ -66,8 +72,8 @@ impl Transfer<'_> {
                 Some((id, _)) if self.plan.target.deletes.contains(&id) => {}
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
                 // Skip these objects of a delete request. They refer to log positions, which mean different rows in the target tenant.
-                Some((_, name)) if name == FENCE || name.starts_with(EMPTIED) => {}
-                Some((id, REQUEST)) => requests.push((id, document)),
+                Some((_, name)) if name == FENCE_FILE || name.starts_with(EMPTIED_FILE_PREFIX) => {}
+                Some((id, REQUEST_FILE)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
             }
         }
@@ -75,8 +81,9 @@ impl Transfer<'_> {
 
         // Write each request last, because the compactor starts a delete as soon as its request exists.
         for (id, request) in requests {
-            let fence = Fence::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
-            put(&storage.bucket, &delete_key(target, id, FENCE), encode(&fence).into(), *report).await?;
+            let fence = DeleteCutoff::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
+            put(&storage.bucket, &delete_key(target, id, FENCE_FILE), encode_with_checksum(&fence).into(), *report)
+                .await?;
             self.copy_documents(&[request]).await?;
         }
         Ok(())

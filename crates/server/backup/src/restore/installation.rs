@@ -5,7 +5,7 @@
 //! same command can finish an interrupted restore later, even if servers have been started in the meantime.
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_admin::{DirectoryCopy, TargetDirectory};
+use flamelake_admin::{RestoreTargetDirectory, TenantDirectoryCopy};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
@@ -13,7 +13,7 @@ use super::choice::describe_too_early;
 use super::directory::WantedDirectory;
 use super::plan::RestoreMode;
 use super::tenant::RestoredDirectory;
-use super::{Restore, RestoreCounts, Run, TENANTS_AT_ONCE, installation_key};
+use super::{RestoreCounts, RestoreRequest, Run, TENANTS_AT_ONCE, installation_key};
 use crate::format_timestamp;
 use crate::history::PartVersion;
 use crate::manifest::{DIRECTORY, Manifest};
@@ -21,7 +21,7 @@ use crate::timeline::{SnapshotTime, select};
 
 impl Run<'_> {
     pub(super) async fn restore_installation(&self) -> anyhow::Result<RestoreCounts> {
-        let Restore { storage, report, .. } = self.request;
+        let RestoreRequest { storage, report, .. } = self.request;
         let chosen = self.choose_manifest()?;
         let is_repeated = self.earlier_restores.contains(&installation_key(chosen));
         if !is_repeated {
@@ -59,7 +59,7 @@ impl Run<'_> {
         self.install_directory(chosen, &wanted, own.is_some()).await?;
         let has_usage = own.is_none() && chosen.directory.is_some() && !wanted.is_damaged;
         let installation = RestoredDirectory { records, is_own: own.is_some(), has_usage };
-        let directory = TargetDirectory::open(&storage.bucket, &storage.clock).await?;
+        let directory = RestoreTargetDirectory::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, Some(installation))).await
         };
@@ -91,7 +91,7 @@ impl Run<'_> {
     }
 
     fn choose_manifest(&self) -> anyhow::Result<&Manifest> {
-        let Restore { at_ms, undo, .. } = self.request;
+        let RestoreRequest { at_ms, undo, .. } = self.request;
         let manifests = &self.history.manifests;
         let find_missing =
             |manifest: &Manifest| undo.tenants.iter().find(|tenant| !manifest.tenants.contains_key(tenant.as_str()));
@@ -131,7 +131,7 @@ impl Run<'_> {
     fn list_remaining_tenants<'m>(
         &self,
         chosen: &'m Manifest,
-        directories: &[&DirectoryCopy],
+        directories: &[&TenantDirectoryCopy],
     ) -> Vec<(TenantId, Vec<PartVersion<'m>>)> {
         let mut tenants = Vec::new();
         for tenant in chosen.tenant_ids() {
@@ -149,7 +149,7 @@ impl Run<'_> {
     }
 
     /// Reports each tenant whose copy is older than the chosen snapshot, or is missing from it.
-    fn report_gaps(&self, chosen: &Manifest, newest: &Manifest, records: &DirectoryCopy) {
+    fn report_gaps(&self, chosen: &Manifest, newest: &Manifest, records: &TenantDirectoryCopy) {
         let report = self.request.report;
         for (owner, why) in &chosen.failures {
             report.note(format!("{owner}: the backup run for this snapshot could not copy it: {why}"));
@@ -162,11 +162,11 @@ impl Run<'_> {
                 ));
             }
             if let Some(lives) = self.history.describe_lives(name) {
-                report.note(format!("{name}: this snapshot has life {}, and {lives}", part.settings.life()));
+                report.note(format!("{name}: this snapshot has life {}, and {lives}", part.settings.life_number()));
             }
         }
         for tenant in newest.tenant_ids().filter(|tenant| !chosen.tenants.contains_key(tenant.as_str())) {
-            if !records.settings_of(&tenant).is_erased() {
+            if !records.tenant_settings(&tenant).is_erased() {
                 report.note(format!(
                     "{tenant}: only later snapshots have its profiles. To get them, restore it by its name"
                 ));
@@ -188,7 +188,7 @@ impl Run<'_> {
         // An earlier run may have written the directory, and servers may have been started afterwards. In that case, there is nothing to
         // do.
         if self.evidence_of_use.is_some() {
-            let stored = DirectoryCopy::read(&self.request.storage.bucket).await;
+            let stored = TenantDirectoryCopy::read(&self.request.storage.bucket).await;
             if stored.is_ok_and(|stored| stored.has_same_records(&wanted.records)) {
                 return Ok(());
             }

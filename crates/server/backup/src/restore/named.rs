@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
-use flamelake_admin::{DirectoryCopy, TargetDirectory};
+use flamelake_admin::{RestoreTargetDirectory, TenantDirectoryCopy};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
 use super::choice::{Candidate, SnapshotCriteria, choose};
 use super::deletes::{KnownDeletes, group_by_delete};
 use super::plan::RestoreMode;
-use super::{Restore, RestoreCounts, Run, TENANTS_AT_ONCE, TenantOutcome};
+use super::{RestoreCounts, RestoreRequest, Run, TENANTS_AT_ONCE, TenantOutcome};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
 
 impl Run<'_> {
     pub(super) async fn restore_named(&self) -> anyhow::Result<RestoreCounts> {
-        let Restore { storage, tenants, undo, report, .. } = self.request;
+        let RestoreRequest { storage, tenants, undo, report, .. } = self.request;
         ensure!(
             undo.tokens.is_empty(),
             "--undo token:NAME works only in a full restore, because named tenants are restored without their tokens: create a new token"
@@ -43,11 +43,11 @@ impl Run<'_> {
             }
         }
         if !chosen.is_empty() {
-            let stored = DirectoryCopy::read(&storage.bucket).await?;
+            let stored = TenantDirectoryCopy::read(&storage.bucket).await?;
             self.check_undone_deletes(&chosen, &stored, RestoreMode::Named).await?;
         }
 
-        let directory = TargetDirectory::open(&storage.bucket, &storage.clock).await?;
+        let directory = RestoreTargetDirectory::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
@@ -62,7 +62,7 @@ impl Run<'_> {
 
     /// Returns the copies of a tenant that the restore reads, newest first.
     async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
-        let Restore { at_ms, undo, .. } = self.request;
+        let RestoreRequest { at_ms, undo, .. } = self.request;
         let mut versions = self.history.list_versions(tenant.as_str());
         let newest = versions
             .last()

@@ -43,13 +43,13 @@ pub(super) enum Kinship {
 
 impl Life<'_> {
     pub(super) fn id(self) -> TenantLife {
-        TenantLife { tenant: self.tenant.clone(), number: self.settings.life() }
+        TenantLife { tenant: self.tenant.clone(), number: self.settings.life_number() }
     }
 
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
     pub(super) fn find_kinship(self, other: Life<'_>) -> Kinship {
         let heir = |earlier_deletes: &BTreeSet<Ulid>| Kinship::Heir { earlier_deletes: earlier_deletes.clone() };
-        if let Some(origin) = other.settings.find_origin(&self.id()) {
+        if let Some(origin) = other.settings.find_restore_origin(&self.id()) {
             return heir(&origin.earlier_deletes);
         }
         if other.id() == self.id() {
@@ -57,8 +57,8 @@ impl Life<'_> {
         }
         // The snapshot's tenant may itself have been restored from another tenant. That tenant, and all others restored from it, belong to
         // the same customer.
-        for (ancestor, _) in self.settings.list_origins() {
-            if let Some(origin) = other.settings.find_origin(&ancestor) {
+        for (ancestor, _) in self.settings.list_restore_origins() {
+            if let Some(origin) = other.settings.find_restore_origin(&ancestor) {
                 return heir(&origin.earlier_deletes);
             } else if other.id() == ancestor {
                 return heir(&BTreeSet::new());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::{DirectoryCopy, TenantSettings};
+use flamelake_admin::{TenantDirectoryCopy, TenantSettings};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
@@ -11,7 +11,7 @@ use flamelake_model::TenantId;
 use super::deletes::{Delete, KnownDeletes, StoredDeletes, group_by_delete};
 use super::permission::{Kinship, Life, Relation, Target};
 use super::snapshot::TenantSnapshot;
-use super::{Restore, Run};
+use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
 
@@ -89,7 +89,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         version: PartVersion<'_>,
-        directory: &DirectoryCopy,
+        directory: &TenantDirectoryCopy,
         mode: RestoreMode,
     ) -> anyhow::Result<Plan> {
         let snapshot = self.open_snapshot(tenant, version).await?;
@@ -106,7 +106,7 @@ impl Run<'_> {
                     has_same_name: target.name == *tenant,
                     is_in_same_installation: self.is_in_same_installation(&target, &snapshot, version),
                     has_profiles: self.has_profiles(&target, &kinship, method),
-                    has_tokens: directory.has_tokens_of(&target.name),
+                    has_tokens: directory.has_tokens_for_tenant(&target.name),
                     is_removal_undone: self.request.undo.tenants.contains(tenant),
                     kinship: kinship.clone(),
                 };
@@ -149,7 +149,7 @@ impl Run<'_> {
         Ok(Plan { snapshot, target, relation, deletes, earlier_deletes: ignored, knows_all_deletes, scope, method })
     }
 
-    async fn inspect(&self, name: &TenantId, directory: &DirectoryCopy) -> anyhow::Result<StoredTenant> {
+    async fn inspect(&self, name: &TenantId, directory: &TenantDirectoryCopy) -> anyhow::Result<StoredTenant> {
         let storage = self.request.storage;
         let is_unused = self.is_unused(name).await?;
         let catalog = if is_unused { CatalogState::default() } else { storage.catalog.read_repaired(name).await?.0 };
@@ -157,7 +157,7 @@ impl Run<'_> {
         known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(IndexEntry::from_listing)));
         Ok(StoredTenant {
             name: name.clone(),
-            settings: directory.settings_of(name),
+            settings: directory.tenant_settings(name),
             has_record: directory.has_tenant(name),
             catalog,
             deletes: known.requested,
@@ -167,7 +167,7 @@ impl Run<'_> {
 
     /// Whether the storage has no objects of the tenant, apart from those of an interrupted restore that no server has used.
     pub(super) async fn is_unused(&self, tenant: &TenantId) -> anyhow::Result<bool> {
-        let Restore { storage, .. } = self.request;
+        let RestoreRequest { storage, .. } = self.request;
         if storage.bucket.head(&restoring_key(tenant)).await?.is_some() && !storage.catalog.has_commits(tenant).await? {
             return Ok(true);
         }
@@ -194,7 +194,7 @@ impl Run<'_> {
     ) -> bool {
         let has_data = !stored.is_unused || self.storage_logs.has_rows_above(&stored.name, &stored.catalog);
         // Log names contain random ids, so a shared log proves that both are the same installation.
-        let stored_logs = stored.catalog.log_ends();
+        let stored_logs = stored.catalog.last_flushed_segments();
         let is_stored = |log: &String| stored_logs.contains_key(log) || self.storage_logs.has_log(&stored.name, log);
         let shares_log = snapshot.catalog.covered.keys().any(|log| !log.starts_with('@') && is_stored(log));
         has_data && (shares_log || self.is_storage_of(version.manifest))
@@ -204,7 +204,7 @@ impl Run<'_> {
     pub(super) async fn check_undone_deletes(
         &self,
         chosen: &[(TenantId, Vec<PartVersion<'_>>)],
-        directory: &DirectoryCopy,
+        directory: &TenantDirectoryCopy,
         mode: RestoreMode,
     ) -> anyhow::Result<()> {
         let mut unknown = self.request.undo.deletes.clone();

@@ -11,7 +11,7 @@ use flamelake_model::{Labels, ProfileId};
 use super::deletes::Delete;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use crate::{Place, Progress, Reporter};
+use crate::{DataLocation, ProgressCounters, ProgressReporter};
 
 /// Maximum memory for buffered rows in one rewrite.
 const ROWS_BYTES_MAX: u64 = 32 << 20;
@@ -81,7 +81,7 @@ impl Transfer<'_> {
             tenant: &staged.tenant,
             source: &staged.meta,
             result: staged.place.catalog.next_block_id_after(catalog, &[staged.meta.ulid]),
-            is_format_2: catalog.is_format_2(),
+            is_format_2: catalog.is_format_2_or_later(),
             rows_bytes_max: ROWS_BYTES_MAX,
         }
     }
@@ -89,7 +89,7 @@ impl Transfer<'_> {
 
 /// Copies a block to a new temporary folder, because a rewrite stores its result beside its source.
 async fn stage(block: &LocatedBlock) -> anyhow::Result<LocatedBlock> {
-    let folder = Place::temporary(&block.place.clock)?;
-    block.open().await?.copy_to(&folder.bucket, Reporter::silent(&Progress::default())).await?;
+    let folder = DataLocation::temporary(&block.place.clock)?;
+    block.open().await?.copy_to(&folder.bucket, ProgressReporter::silent(&ProgressCounters::default())).await?;
     Ok(LocatedBlock::new(&folder, &block.tenant, &block.meta))
 }

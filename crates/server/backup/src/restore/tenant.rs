@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{DirectoryCopy, RestoreAdmission, TargetDirectory, TenantSettings};
-use flamelake_catalog::delete_objects::{UNDONE, UndoRecord, encode};
+use flamelake_admin::{RestoreAdmissionRequest, RestoreTargetDirectory, TenantDirectoryCopy, TenantSettings};
+use flamelake_catalog::delete_objects::{DeleteUndoRecord, UNDONE_FILE, encode_with_checksum};
 use flamelake_model::{TenantId, TenantLife};
 
 use super::census::Census;
@@ -13,16 +13,16 @@ use super::deletes::delete_key;
 use super::permission::Relation;
 use super::plan::{Method, Plan, RestoreMode, Scope, restoring_key};
 use super::transfer::{Faults, Transfer};
-use super::{Restore, RestoreCounts, Run, TenantOutcome};
+use super::{RestoreCounts, RestoreRequest, Run, TenantOutcome};
 use crate::history::PartVersion;
 use crate::objects::put;
-use crate::{Event, format_timestamp};
+use crate::{ProgressEvent, format_timestamp};
 
 /// The state of the destination's list of tenants and tokens while a whole installation is restored.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RestoredDirectory<'a> {
     /// The tenants and tokens that the destination has now.
-    pub(super) records: &'a DirectoryCopy,
+    pub(super) records: &'a TenantDirectoryCopy,
     /// Whether the destination has kept the list of tenants and tokens that it had before. That list may lack the limits of the restored
     /// tenants.
     pub(super) is_own: bool,
@@ -36,7 +36,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         versions: &[PartVersion<'_>],
-        directory: &TargetDirectory,
+        directory: &RestoreTargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
         let faults = Faults::new(self.request.report, tenant);
@@ -67,7 +67,7 @@ impl Run<'_> {
     async fn restore_version(
         &self,
         version: PartVersion<'_>,
-        directory: &TargetDirectory,
+        directory: &RestoreTargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
         faults: &Faults<'_>,
     ) -> anyhow::Result<(RestoreCounts, Scope)> {
@@ -75,7 +75,7 @@ impl Run<'_> {
         let plan = match installation {
             Some(installation) => self.plan(tenant, version, installation.records, RestoreMode::Installation).await?,
             None => {
-                let stored = DirectoryCopy::read(&self.request.storage.bucket).await?;
+                let stored = TenantDirectoryCopy::read(&self.request.storage.bucket).await?;
                 let plan = self.plan(tenant, version, &stored, RestoreMode::Named).await?;
                 self.report_source(&plan, &stored);
                 plan
@@ -84,7 +84,7 @@ impl Run<'_> {
         self.report_deletes(&plan);
 
         let settings = self.admit(&plan, directory, installation).await?;
-        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.life() };
+        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.life_number() };
         let transfer = Transfer { run: self, directory, plan: &plan, target, settings, faults };
         let tally = match plan.method {
             Method::Checkpoint => {
@@ -111,7 +111,7 @@ impl Run<'_> {
     async fn admit(
         &self,
         plan: &Plan,
-        directory: &TargetDirectory,
+        directory: &RestoreTargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
     ) -> anyhow::Result<TenantSettings> {
         let Plan { snapshot, target, relation, .. } = plan;
@@ -125,7 +125,7 @@ impl Run<'_> {
             return Ok(target.settings.clone());
         }
 
-        let admission = RestoreAdmission {
+        let admission = RestoreAdmissionRequest {
             target: &target.name,
             seen: &target.settings,
             source: &snapshot.life().id(),
@@ -135,7 +135,7 @@ impl Run<'_> {
             earlier_deletes: plan.earlier_deletes.clone(),
             action: format!("restore {} from the snapshot of {}", snapshot.tenant, format_timestamp(snapshot.at_ms)),
         };
-        let settings = directory.admit(&admission).await?;
+        let settings = directory.prepare_target_tenant(&admission).await?;
         let name = &target.name;
         self.request.report.note(format!(
             "{name}: its retention is {}. Limits from runtime-config.file are not in the backup, and tokens are restored only by a full restore",
@@ -147,7 +147,7 @@ impl Run<'_> {
             ));
         }
         if self.evidence_of_use.is_some() && settings.has_unfinished_restore() {
-            directory.wait_for_servers().await;
+            directory.wait_for_servers_to_reload().await;
         }
         Ok(settings)
     }
@@ -159,28 +159,29 @@ impl Run<'_> {
         let versions = self.history.list_versions(snapshot.tenant.as_str());
         let backed_up = versions.iter().map(|version| &version.part.settings);
         let mut known = backed_up.chain([&target.settings].into_iter().filter(|_| target.has_record));
-        let last = known.rfind(|settings| settings.life() == snapshot.settings.life());
+        let last = known.rfind(|settings| settings.life_number() == snapshot.settings.life_number());
         let is_suspended_since = target.name == snapshot.tenant && last.is_some_and(TenantSettings::is_suspended);
         snapshot.settings.is_suspended() || is_suspended_since
     }
 
     /// Reports which snapshot a tenant is restored from, and warns about later changes that the backup does not contain.
-    fn report_source(&self, plan: &Plan, stored: &DirectoryCopy) {
+    fn report_source(&self, plan: &Plan, stored: &TenantDirectoryCopy) {
         let report = self.request.report;
         let Plan { snapshot, target, .. } = plan;
         let tenant = &snapshot.tenant;
         report.note(format!("{tenant}: restoring the snapshot of {}", format_timestamp(snapshot.at_ms)));
         if let Some(lives) = self.history.describe_lives(tenant.as_str()) {
-            report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.life()));
+            report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.life_number()));
         }
-        if target.name != *tenant && stored.settings_of(tenant).is_being_removed() {
+        if target.name != *tenant && stored.tenant_settings(tenant).is_being_removed() {
             report.note(format!(
                 "{tenant}: the tenant is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {tenant}"
             ));
         }
         if !plan.knows_all_deletes {
             let versions = self.history.list_versions(tenant.as_str());
-            let last = versions.iter().rfind(|version| version.part.settings.life() == snapshot.settings.life());
+            let last =
+                versions.iter().rfind(|version| version.part.settings.life_number() == snapshot.settings.life_number());
             let known_ms = last.map_or(snapshot.at_ms, |version| version.date().at_ms);
             report.note(format!(
                 "{tenant}: deletes of this tenant after {} are not in the backup: repeat them",
@@ -213,7 +214,7 @@ impl Transfer<'_> {
         let report = self.run.request.report;
         let Tally { expected, found, uncertain, withheld, past_retention, expired } = *tally;
         let name = &self.target.tenant;
-        (report.listener)(Event::Counted {
+        (report.listener)(ProgressEvent::Counted {
             tenant: name.clone(),
             snapshot_ms: self.plan.snapshot.at_ms,
             expected,
@@ -249,14 +250,14 @@ impl Transfer<'_> {
 
     /// Records that the restore is complete and verified. A later restore still counts the profiles again.
     async fn finish(&self) -> anyhow::Result<()> {
-        let Restore { storage, report, .. } = self.run.request;
+        let RestoreRequest { storage, report, .. } = self.run.request;
         let Plan { snapshot, deletes, scope, .. } = self.plan;
         // Mark the undone deletes, so that later restores do not apply them to this customer's profiles.
         for delete in deletes.iter().filter(|delete| !delete.is_applied()) {
-            let key = delete_key(&self.target.tenant, delete.id, UNDONE);
+            let key = delete_key(&self.target.tenant, delete.id, UNDONE_FILE);
             if storage.bucket.head(&key).await?.is_none() {
-                let undone = UndoRecord::new(storage.now_ms(), snapshot.at_ms);
-                put(&storage.bucket, &key, encode(&undone).into(), *report).await?;
+                let undone = DeleteUndoRecord::new(storage.now_ms(), snapshot.at_ms);
+                put(&storage.bucket, &key, encode_with_checksum(&undone).into(), *report).await?;
             }
         }
         match scope {
@@ -265,7 +266,7 @@ impl Transfer<'_> {
                 self.target.tenant
             )),
             Scope::All if self.settings.has_unfinished_restore() => {
-                self.directory.complete(&self.target, &snapshot.life().id()).await?;
+                self.directory.mark_restore_complete(&self.target, &snapshot.life().id()).await?;
             }
             Scope::All => {}
         }

@@ -4,25 +4,25 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use flamelake_admin::{RestoreCredit, TargetDirectory, TenantSettings};
+use flamelake_admin::{RestoreTargetDirectory, RestoredProfilesRecorder, TenantSettings};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{TenantId, TenantLife};
 
 use super::Run;
 use super::plan::Plan;
-use crate::Reporter;
+use crate::ProgressReporter;
 
 /// Collects the errors in the restore of one tenant. The restore continues with the tenant's other data, and fails at the end.
 #[derive(Debug)]
 pub(super) struct Faults<'a> {
-    report: Reporter<'a>,
+    report: ProgressReporter<'a>,
     pub(super) tenant: &'a TenantId,
     /// The items for which an error was reported. Several steps can hit the same damaged block, which is reported only once.
     subjects: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(report: Reporter<'a>, tenant: &'a TenantId) -> Self {
+    pub(super) fn new(report: ProgressReporter<'a>, tenant: &'a TenantId) -> Self {
         Self { report, tenant, subjects: RefCell::default() }
     }
 
@@ -45,7 +45,7 @@ impl<'a> Faults<'a> {
 #[derive(Debug)]
 pub(super) struct Transfer<'a> {
     pub(super) run: &'a Run<'a>,
-    pub(super) directory: &'a TargetDirectory,
+    pub(super) directory: &'a RestoreTargetDirectory,
     pub(super) plan: &'a Plan,
     /// The tenant that receives the profiles.
     pub(super) target: TenantLife,
@@ -54,14 +54,17 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    pub(super) fn new_restore_credit(&self) -> RestoreCredit {
-        self.directory.new_restore_credit(self.target.clone(), self.run.request.storage.catalog.clone())
+    pub(super) fn new_restore_credit(&self) -> RestoredProfilesRecorder {
+        self.directory.new_restored_profiles_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
     /// Fails if the target tenant has been erased since its restore began.
     pub(super) async fn check_life(&self) -> anyhow::Result<()> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
-        ensure!(now.life() == self.target.number && !now.is_erased(), "the tenant was removed during its restore");
+        ensure!(
+            now.life_number() == self.target.number && !now.is_erased(),
+            "the tenant was removed during its restore"
+        );
         Ok(())
     }
 }

@@ -8,13 +8,13 @@ use flamelake_model::TenantId;
 
 /// The deletes, tokens and tenants that were given to `--undo`.
 #[derive(Clone, Debug, Default)]
-pub struct Undo {
+pub struct UndoList {
     pub(super) deletes: BTreeSet<Ulid>,
     pub(super) tokens: BTreeSet<String>,
     pub(super) tenants: BTreeSet<TenantId>,
 }
 
-impl Undo {
+impl UndoList {
     /// Adds the id of a delete, `token:NAME` or `tenant:NAME`.
     pub fn add(&mut self, text: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::bail;
-use flamelake_backup::Undo;
-use flamelake_cli::{Exit, parse_time};
+use flamelake_backup::UndoList;
+use flamelake_cli::{ExitError, parse_time};
 use flamelake_config::{Flags, parse_duration};
 use flamelake_model::TenantId;
 
@@ -22,7 +22,7 @@ pub(crate) struct Command {
 pub(super) enum Action {
     Backup(BackupFlags),
     List { is_json: bool },
-    Restore { at_ms: Option<i64>, new_name: Option<TenantId>, undo: Undo },
+    Restore { at_ms: Option<i64>, new_name: Option<TenantId>, undo: UndoList },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,13 +43,13 @@ impl Command {
             Some(&"snapshots") => match flags.take("output").map(|it| it.to_ascii_lowercase()).as_deref() {
                 None | Some("text" | "table") => Action::List { is_json: false },
                 Some("json") => Action::List { is_json: true },
-                Some(other) => bail!(Exit::Usage(format!("--output {other:?}: expected text or json"))),
+                Some(other) => bail!(ExitError::Usage(format!("--output {other:?}: expected text or json"))),
             },
             _ => return Ok(None),
         };
         let tenants: BTreeSet<_> = words[1..].iter().map(|name| parse_tenant(name)).collect::<Result<_, _>>()?;
         if matches!(action, Action::Restore { new_name: Some(_), .. }) && tenants.len() != 1 {
-            bail!(Exit::usage("--as renames one tenant: write flamelake admin restore TENANT --as NAME"));
+            bail!(ExitError::usage_error("--as renames one tenant: write flamelake admin restore TENANT --as NAME"));
         }
         Ok(Some(Self { tenants, action }))
     }
@@ -58,7 +58,7 @@ impl Command {
 fn take_backup(flags: &mut Flags) -> anyhow::Result<Action> {
     let parse = |text: String| {
         parse_duration(&text.to_ascii_lowercase()).ok_or_else(|| {
-            Exit::usage(format!("--keep {text:?}: expected a duration such as 7d, or 0 for one snapshot"))
+            ExitError::usage_error(format!("--keep {text:?}: expected a duration such as 7d, or 0 for one snapshot"))
         })
     };
     Ok(Action::Backup(BackupFlags {
@@ -70,11 +70,12 @@ fn take_backup(flags: &mut Flags) -> anyhow::Result<Action> {
 }
 
 fn take_restore(flags: &mut Flags) -> anyhow::Result<Action> {
-    let mut undo = Undo::default();
+    let mut undo = UndoList::default();
     for (_, text) in flags.given.extract_if(.., |(key, _)| key == "undo") {
-        undo.add(&text).map_err(Exit::usage)?;
+        undo.add(&text).map_err(ExitError::usage_error)?;
     }
-    let parse = |text: String| parse_time(&text, now_ms()).map_err(|why| Exit::usage(format!("--at: {why}")));
+    let parse =
+        |text: String| parse_time(&text, now_ms()).map_err(|why| ExitError::usage_error(format!("--at: {why}")));
     // A time without fractional seconds includes snapshots from that whole second.
     let at_ms = flags.take("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
     Ok(Action::Restore { at_ms, new_name: flags.take("as").map(|name| parse_tenant(&name)).transpose()?, undo })
@@ -84,12 +85,12 @@ fn take_switch(flags: &mut Flags, name: &str) -> anyhow::Result<bool> {
     match flags.take(name).as_deref() {
         None | Some("false") => Ok(false),
         Some("" | "true") => Ok(true),
-        Some(word) => bail!(Exit::Usage(format!("--{name} takes no value: write {word} before the flags"))),
+        Some(word) => bail!(ExitError::Usage(format!("--{name} takes no value: write {word} before the flags"))),
     }
 }
 
 fn parse_tenant(name: &str) -> anyhow::Result<TenantId> {
-    TenantId::parse(name).map_err(|error| Exit::usage(format!("tenant {name:?}: {error}")))
+    TenantId::parse(name).map_err(|error| ExitError::usage_error(format!("tenant {name:?}: {error}")))
 }
 
 /// Removes the flags `--backup.X`, and returns them as `--storage.X`. `--backup.config.file` becomes `--config.file`.
@@ -107,7 +108,7 @@ pub(crate) fn take_place(flags: &mut Flags) -> anyhow::Result<Flags> {
         .iter()
         .any(|(key, _)| matches!(key.as_str(), "storage.backend" | "storage.filesystem.dir" | "config.file"))
     {
-        bail!(Exit::usage(
+        bail!(ExitError::usage_error(
             "specify the location of the backup with --backup.filesystem.dir=FOLDER, or with --backup.backend and its flags (docs/runbooks/backup.md)"
         ));
     }

@@ -115,6 +115,6 @@ impl Pusher {
             ("instance", self.origin.instance.as_str()),
             ("version", BuildInfo::current().version),
         ];
-        push::series(labels, raw_profile, Uuid::from_u128(self.clock.random()))
+        push::build_push_series(labels, raw_profile, Uuid::from_u128(self.clock.random()))
     }
 }

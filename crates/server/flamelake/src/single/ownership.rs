@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_ingester::Registrar;
+use flamelake_ingester::RingRegistrar;
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
@@ -109,7 +109,7 @@ impl Ownership {
 /// A server that takes over the bucket closes this server's write-ahead log. The ingester would then open a new log, which no server would
 /// ever read. This implementation prevents that by waiting for as long as the ownership cannot be confirmed.
 #[async_trait]
-impl Registrar for Ownership {
+impl RingRegistrar for Ownership {
     async fn register_again(&self) {
         while self.confirm().await.is_err() {
             self.clock.sleep(Duration::from_secs(1)).await;

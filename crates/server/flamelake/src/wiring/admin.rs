@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use flamelake_admin::{Admin, AdminDeps};
-use flamelake_api::roles::inquiry::Topic;
-use flamelake_api::roles::meter::Meter;
-use flamelake_auth::Tokens;
+use flamelake_admin::{AdminService, AdminServiceDeps};
+use flamelake_api::roles::inquiry::BroadcastTopic;
+use flamelake_api::roles::meter::UsageMeter;
+use flamelake_auth::TokensFile;
 use flamelake_ingester::Ingester;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
-use flamelake_rpc::App;
+use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
@@ -20,14 +20,14 @@ pub(super) async fn build(
     store: &Store,
     local: &LocalRoles,
     ingester: Option<Arc<Ingester>>,
-    token_file: Option<Arc<Tokens>>,
-    meters: Vec<Arc<Meter>>,
-) -> (Arc<Admin>, Contribution) {
+    token_file: Option<Arc<TokensFile>>,
+    meters: Vec<Arc<UsageMeter>>,
+) -> (Arc<AdminService>, Contribution) {
     let members = deps.cluster.members();
-    let ring = deps.cluster.handle();
-    let has_peers = !deps.cluster.is_alone();
+    let ring = deps.cluster.ring_handle();
+    let has_peers = !deps.cluster.is_single_server();
     let owns = move |tenant: &TenantId| !has_peers || members.merges_blocks_of(tenant);
-    let admin = Admin::new(AdminDeps {
+    let admin = AdminService::new(AdminServiceDeps {
         directory: Arc::clone(&store.directory),
         token_file,
         catalog: Arc::clone(&store.catalog),
@@ -39,14 +39,14 @@ pub(super) async fn build(
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),
     });
-    deps.inquiries.register(Topic::Admin, &admin);
-    admin.start().await;
+    deps.inquiries.register(BroadcastTopic::Admin, &admin);
+    admin.load_tenants_and_tokens().await;
     let contribution = Contribution {
-        public: App::new().plain(admin.tenant_routes(deps.settings.tenancy())),
+        public: PortRoutes::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
-            .operator_routes(Arc::new(move || flamelake_ring::report(&ring)))
+            .operator_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
             .merge(flamelake_web::admin_routes()),
-        members: App::new().grpc(Arc::clone(&deps.inquiries).service()),
+        members: PortRoutes::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
         ..Contribution::default()
     };
     (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run(stop)))

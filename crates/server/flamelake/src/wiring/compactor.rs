@@ -2,27 +2,27 @@
 
 use std::sync::Arc;
 
-use flamelake_admin::{Admin, Directory};
-use flamelake_api::roles::inquiry::Topic;
+use flamelake_admin::{AdminService, TenantDirectory};
+use flamelake_api::roles::inquiry::BroadcastTopic;
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
-    Compactor, CompactorDeps, CompactorPosition, Ownership, compactor_service, delete_routes, status_routes,
+    Compactor, CompactorDeps, CompactorPosition, TenantOwnership, compactor_service, delete_routes, status_routes,
 };
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
-use flamelake_rpc::App;
+use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 use crate::{backup_gauges, retention_size};
 
-pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<Admin>) -> Contribution {
+pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<AdminService>) -> Contribution {
     if !deps.roles.has(Role::Compactor) {
         return Contribution::default();
     }
-    let members = (!deps.cluster.is_alone()).then(|| deps.cluster.members());
+    let members = (!deps.cluster.is_single_server()).then(|| deps.cluster.members());
     let ownership = Arc::new(OwnedTenants { members, directory: Arc::clone(&store.directory) });
     let compactor = Compactor::new(
         deps.settings.compactor.clone(),
@@ -39,11 +39,11 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
     let compactor = compactor.with_size_limit(retention_size::bytes_for_tenants(deps.settings));
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
     let compactor = Arc::new(compactor.with_derived_data(Arc::new(findings)).with_derived_data(admin));
-    deps.inquiries.register(Topic::StoredBytes, &compactor);
+    deps.inquiries.register(BroadcastTopic::StoredBytes, &compactor);
     let contribution = Contribution {
-        operators: App::new().plain(status_routes(Arc::clone(&compactor))),
+        operators: PortRoutes::new().with_http_routes(status_routes(Arc::clone(&compactor))),
         guarded: delete_routes(Arc::clone(&compactor), deps.settings.tenancy()),
-        members: App::new().grpc(compactor_service(Arc::clone(&compactor))),
+        members: PortRoutes::new().with_grpc_service(compactor_service(Arc::clone(&compactor))),
         ..Contribution::default()
     };
     let backups =
@@ -57,10 +57,10 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
 #[derive(Debug)]
 struct OwnedTenants {
     members: Option<Arc<RingMembers>>,
-    directory: Arc<Directory>,
+    directory: Arc<TenantDirectory>,
 }
 
-impl Ownership for OwnedTenants {
+impl TenantOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
         self.members.as_ref().is_none_or(|ring| ring.merges_blocks_of(tenant)) && !self.is_barred(tenant)
     }
@@ -78,6 +78,6 @@ impl Ownership for OwnedTenants {
     }
 
     fn is_ready(&self) -> bool {
-        self.members.as_ref().is_none_or(|ring| ring.is_usable())
+        self.members.as_ref().is_none_or(|ring| ring.can_be_assigned_work())
     }
 }

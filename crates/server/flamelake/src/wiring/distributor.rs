@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterAppendApi;
-use flamelake_api::roles::inquiry::Topic;
-use flamelake_debuginfo::Uploads;
-use flamelake_distributor::{Distributor, DistributorDeps, Distributors, RouteDeps, RoutedIngesters};
+use flamelake_api::roles::inquiry::BroadcastTopic;
+use flamelake_debuginfo::DebugInfoUploads;
+use flamelake_distributor::{Distributor, DistributorCount, DistributorDeps, RouteDeps, RoutedIngesters};
 use flamelake_ring::Role;
-use flamelake_rpc::{App, RpcRouter};
+use flamelake_rpc::{PortRoutes, RpcRouter};
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
@@ -19,11 +19,16 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     }
     let distributor = distributor(deps, store, local)?;
     let body_bytes_max = body_bytes_max(deps.settings.limits.ingestion_body_limit_mb);
-    let methods = flamelake_distributor::register(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
-    let meters = vec![Arc::clone(distributor.meter())];
-    deps.inquiries.register(Topic::Pushes, &distributor);
-    let routes = flamelake_distributor::routes(distributor, deps.settings.tenancy());
-    Ok(Contribution { public: App::new().rpc(methods).plain(routes), meters, ..Contribution::default() })
+    let methods =
+        flamelake_distributor::register_push_methods(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
+    let meters = vec![Arc::clone(distributor.usage_meter())];
+    deps.inquiries.register(BroadcastTopic::Pushes, &distributor);
+    let routes = flamelake_distributor::ingest_routes(distributor, deps.settings.tenancy());
+    Ok(Contribution {
+        public: PortRoutes::new().with_rpc_methods(methods).with_http_routes(routes),
+        meters,
+        ..Contribution::default()
+    })
 }
 
 /// Builds the routes of three reports that cover all distributors: refused pushes, ingestion costs, and label cardinality.
@@ -33,7 +38,7 @@ pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
         deps.settings.tenancy(),
         Arc::clone(deps.clock),
     );
-    Contribution { public: App::new().plain(refusals.clone()), refusals, ..Contribution::default() }
+    Contribution { public: PortRoutes::new().with_http_routes(refusals.clone()), refusals, ..Contribution::default() }
 }
 
 /// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.
@@ -44,16 +49,18 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     }
     let clock = Arc::clone(deps.clock);
     let symboliser = store.symboliser.clone();
-    let uploads = Uploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
-    let public = App::new().rpc(uploads.rpc()).plain(uploads.http(deps.settings.tenancy()));
+    let uploads = DebugInfoUploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
+    let public = PortRoutes::new()
+        .with_rpc_methods(uploads.rpc_routes())
+        .with_http_routes(uploads.http_routes(deps.settings.tenancy()));
     Contribution { public, ..Contribution::default() }
 }
 
 fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
-    let ring = deps.cluster.handle();
-    let distributors = Distributors(Arc::new(move || ring.snapshot().usable(Role::Distributor)));
+    let ring = deps.cluster.ring_handle();
+    let distributors = DistributorCount(Arc::new(move || ring.snapshot().count_usable_members(Role::Distributor)));
     let ingester: Arc<dyn IngesterAppendApi> = match &local.ingester {
-        Some(ingester) if deps.cluster.is_alone() => Arc::clone(ingester) as _,
+        Some(ingester) if deps.cluster.is_single_server() => Arc::clone(ingester) as _,
         _ => Arc::new(RoutedIngesters::new(
             &deps.settings.distributor,
             RouteDeps {

@@ -6,7 +6,7 @@ use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, IngesterDeps, ingester_service};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_ring::Role;
-use flamelake_rpc::App;
+use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
 use super::{Deps, log_url};
@@ -31,14 +31,17 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let (ingester, ownership) = start(deps, store).await?;
     let ingester = Arc::new(ingester);
     let api: Arc<dyn IngesterApi> = Arc::clone(&ingester) as _;
-    let api = deps.cluster.admit(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
+    let api = deps
+        .cluster
+        .wrap_ingester_with_admission(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
     let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
-    let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
+    let contribution =
+        Contribution { members: PortRoutes::new().with_grpc_service(service), ..Contribution::default() };
     let running = Arc::clone(&ingester);
     let cluster = Arc::clone(deps.cluster);
     Ok((
         Some(LocalIngester { ingester, api, ownership }),
-        contribution.on_start(move |lifecycle| lifecycle.ingester(&running, &cluster)),
+        contribution.on_start(move |lifecycle| lifecycle.supervise_ingester(&running, &cluster)),
     ))
 }
 
@@ -47,7 +50,7 @@ async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Opti
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
     // After this step, no other process can write to this ingester's write-ahead log. A single server also keeps other processes out of its
     // storage folder.
-    let takeover = match deps.cluster.is_alone() {
+    let takeover = match deps.cluster.is_single_server() {
         true => Some(Takeover::begin(settings, &journal, &store.bucket, deps.clock, deps.registry).await?),
         false => None,
     };

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use flamelake_admin::Directory;
+use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
-use flamelake_findings::{Findings, FindingsDeps, Ownership};
+use flamelake_findings::{FindingsService, FindingsServiceDeps, TenantOwnershipCheck};
 use flamelake_model::TenantId;
-use flamelake_querier::{FindingSource, Querier, QuerierDeps, ShardedGateways};
+use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedGateways};
 use flamelake_recording_rules::{RecordingRules, RecordingRulesDeps, RuleOwnership};
 use flamelake_ring::Role;
-use flamelake_rpc::App;
-use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, Settings};
-use flamelake_vcs::{Vcs, VcsDeps};
+use flamelake_rpc::PortRoutes;
+use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
+use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
 use super::store::Store;
 use super::{Deps, LocalRoles, removed_tenants};
@@ -23,36 +23,40 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     if !deps.roles.has(Role::Querier) {
         return Ok(Contribution::default());
     }
-    let settings = Settings::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
-    let querier = querier(deps, store, local).with_own_code(Arc::new(settings.clone()));
+    let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
+    let querier = querier(deps, store, local).with_own_code_corrections(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     let watched = querier.clone();
     let forgetting = removed_tenants::watch(deps, "call tries of removed tenants", move |tenant| {
-        watched.forget(&tenant);
+        watched.evict_tenant_caches(&tenant);
         std::future::ready(())
     });
     Ok(Contribution::from_iter([
         forgetting,
-        Contribution { meters: vec![Arc::clone(querier.meter())], ..queries(deps, store, &querier, &findings) },
+        Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &querier, &findings) },
         mcp_queries(deps, &querier, &findings),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
-        public(App::new().plain(flamelake_web::routes())),
-        public(App::new().rpc(settings.rpc())),
-        public(App::new().rpc(adhoc.rpc()).plain(adhoc.http(deps.settings.tenancy()))),
-        public(App::new().rpc(vcs(deps)?.rpc())),
+        public(PortRoutes::new().with_http_routes(flamelake_web::routes())),
+        public(PortRoutes::new().with_rpc_methods(settings.rpc_routes())),
+        public(
+            PortRoutes::new()
+                .with_rpc_methods(adhoc.rpc_routes())
+                .with_http_routes(adhoc.http_routes(deps.settings.tenancy())),
+        ),
+        public(PortRoutes::new().with_rpc_methods(vcs(deps)?.rpc_routes())),
     ]))
 }
 
-fn public(public: App) -> Contribution {
+fn public(public: PortRoutes) -> Contribution {
     Contribution { public, ..Contribution::default() }
 }
 
 fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     let config = deps.settings.querier.clone();
     let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
-        Some(gateway) if deps.cluster.is_alone() => Arc::clone(gateway),
+        Some(gateway) if deps.cluster.is_single_server() => Arc::clone(gateway),
         _ => Arc::new(ShardedGateways::new(deps.cluster.members(), config.partial_results, Arc::clone(deps.clock))),
     };
     Querier::new(
@@ -69,7 +73,7 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
 }
 
 /// Returns the query API, with asynchronous queries if they are enabled.
-fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Findings) -> Contribution {
+fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &FindingsService) -> Contribution {
     let async_queries = || AsyncQueriesDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
@@ -80,35 +84,40 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
     };
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
-    let app = App::new()
-        .rpc(querier.rpc(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
-        .plain(plain_routes(deps, querier, findings));
+    let app = PortRoutes::new()
+        .with_rpc_methods(querier.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
+        .with_http_routes(plain_routes(deps, querier, findings));
     match async_queries {
         Some(async_queries) => public(app).with_task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
 
-fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> Contribution {
-    let queries = App::new().rpc(querier.rpc(None, false)).plain(plain_routes(deps, querier, findings));
+fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) -> Contribution {
+    let queries = PortRoutes::new()
+        .with_rpc_methods(querier.rpc_routes(None, false))
+        .with_http_routes(plain_routes(deps, querier, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
 }
 
-fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum::Router {
+fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) -> axum::Router {
     let tenancy = deps.settings.tenancy();
     let all = findings.clone();
-    let of_service: FindingSource = Arc::new(move |tenants, service| {
+    let of_service: ServiceFindingsCallback = Arc::new(move |tenants, service| {
         let all = all.clone();
-        Box::pin(async move { all.list_for_overview(&tenants, &service).await })
+        Box::pin(async move { all.list_for_service_overview(&tenants, &service).await })
     });
-    querier.http(tenancy).merge(querier.overview_http(tenancy, of_service)).merge(findings.http(tenancy))
+    querier
+        .http_routes(tenancy)
+        .merge(querier.overview_routes(tenancy, of_service))
+        .merge(findings.http_routes(tenancy))
 }
 
-fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
+fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<FindingsService> {
     // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
     let owned = OwnedTenants::new(deps, store);
-    let owns: Ownership = Arc::new(move |tenant| owned.owns(tenant));
-    let findings_deps = FindingsDeps {
+    let owns: TenantOwnershipCheck = Arc::new(move |tenant| owned.owns(tenant));
+    let findings_deps = FindingsServiceDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
@@ -116,7 +125,7 @@ fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
-    Ok(Findings::new(&deps.settings.findings, findings_deps)?)
+    Ok(FindingsService::new(&deps.settings.findings, findings_deps)?)
 }
 
 fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::Result<Contribution> {
@@ -135,22 +144,23 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
             registry: deps.registry.clone(),
         },
     )?;
-    Ok(public(App::new().rpc(rules.rpc())).with_task("recording rules", |stop| rules.run(stop)))
+    Ok(public(PortRoutes::new().with_rpc_methods(rules.rpc_routes()))
+        .with_task("recording rules", |stop| rules.run(stop)))
 }
 
 /// In a cluster, the ring assigns the rules of each active tenant to one querier.
 #[derive(Debug)]
-struct OwnedTenants(Option<Arc<RingMembers>>, Arc<Directory>);
+struct OwnedTenants(Option<Arc<RingMembers>>, Arc<TenantDirectory>);
 
 impl OwnedTenants {
     fn new(deps: &Deps<'_>, store: &Store) -> Self {
-        Self((!deps.cluster.is_alone()).then(|| deps.cluster.members()), Arc::clone(&store.directory))
+        Self((!deps.cluster.is_single_server()).then(|| deps.cluster.members()), Arc::clone(&store.directory))
     }
 }
 
 impl RuleOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.0.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)) && self.1.is_active(tenant)
+        self.0.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)) && self.1.is_tenant_active(tenant)
     }
 }
 
@@ -159,7 +169,7 @@ fn adhoc_profiles(deps: &Deps<'_>, store: &Store) -> AdHocProfiles {
     AdHocProfiles::new(store.bucket.clone(), Arc::clone(deps.clock), Arc::clone(&deps.limits), formats)
 }
 
-fn vcs(deps: &Deps<'_>) -> anyhow::Result<Vcs> {
-    let vcs_deps = VcsDeps { clock: Arc::clone(deps.clock), registry: deps.registry.clone() };
-    Ok(Vcs::new(&deps.settings.vcs, vcs_deps)?)
+fn vcs(deps: &Deps<'_>) -> anyhow::Result<SourceCodeService> {
+    let vcs_deps = SourceCodeServiceDeps { clock: Arc::clone(deps.clock), registry: deps.registry.clone() };
+    Ok(SourceCodeService::new(&deps.settings.vcs, vcs_deps)?)
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_admin::Directory;
-use flamelake_catalog::{CatalogStore, FORMAT_MAX};
+use flamelake_admin::TenantDirectory;
+use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogStore};
 use flamelake_config::TenantLimits;
 use flamelake_debuginfo::{Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
@@ -17,7 +17,7 @@ use crate::contribution::Contribution;
 pub(super) struct Store {
     pub(super) bucket: Bucket,
     pub(super) catalog: Arc<CatalogStore>,
-    pub(super) directory: Arc<Directory>,
+    pub(super) directory: Arc<TenantDirectory>,
     /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(super) symboliser: Option<Symboliser>,
 }
@@ -33,14 +33,15 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let config = deps.settings.catalog.clone();
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(deps.clock), config, deps.registry)
         .with_limits(Arc::clone(&deps.limits));
-    let catalog = match (deps.cluster.is_alone(), deps.cluster.members()) {
-        (true, _) => catalog.with_members(|| Some(FORMAT_MAX), drop),
+    let catalog = match (deps.cluster.is_single_server(), deps.cluster.members()) {
+        (true, _) => catalog.with_cluster_format_callbacks(|| Some(CATALOG_FORMAT_MAX), drop),
         (false, members) => {
             // Use weak references to avoid a cycle: `members` holds the local ingester, and the ingester holds this catalog.
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
-            let announce = move |format| told.upgrade().iter().for_each(|members| members.announce_format(format));
-            catalog.with_members(move || asked.upgrade()?.storage_format(), announce)
+            let announce =
+                move |format| told.upgrade().iter().for_each(|members| members.announce_stored_format_version(format));
+            catalog.with_cluster_format_callbacks(move || asked.upgrade()?.common_storage_format_version(), announce)
         }
     };
     let symbolizer = &deps.settings.symbolizer;
@@ -57,10 +58,10 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let forgetting = symboliser.clone().map(|symboliser| {
         removed_tenants::watch(deps, "symbols of removed tenants", move |tenant| {
             let symboliser = symboliser.clone();
-            async move { symboliser.forget(&tenant).await }
+            async move { symboliser.evict_tenant(&tenant).await }
         })
     });
-    let directory = Directory::new(
+    let directory = TenantDirectory::new(
         bucket.clone(),
         Arc::clone(deps.clock),
         Arc::clone(limits),

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_object_storage::{LocalCache, LocalCacheConfig};
 use flamelake_ring::Role;
-use flamelake_rpc::App;
+use flamelake_rpc::PortRoutes;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps, store_gateway_service};
 
 use super::store::Store;
@@ -37,23 +37,23 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let warm_up = WarmUp {
         gateway: gateway.clone(),
         catalog: Arc::clone(&store.catalog),
-        ring: deps.cluster.handle(),
+        ring: deps.cluster.ring_handle(),
         own: deps.cluster.own_id().clone(),
     };
     let watched = gateway.clone();
     let forgetting = removed_tenants::watch(deps, "blocks of removed tenants", move |tenant| {
         let gateway = watched.clone();
-        async move { gateway.forget(&tenant).await }
+        async move { gateway.evict_tenant_caches(&tenant).await }
     });
     let api: LocalGateway = Arc::new(gateway);
     deps.cluster.members().set_gateway(Arc::clone(&api));
     let service = store_gateway_service(Arc::clone(&api), deps.message_bytes_max());
-    let contribution = Contribution { members: App::new().grpc(service), ..forgetting };
+    let contribution = Contribution { members: PortRoutes::new().with_grpc_service(service), ..forgetting };
     let contribution = contribution.with_finite_task("warm-up", warm_up.run());
     Ok((
         Some(api),
         match cache {
-            Some(cache) => contribution.with_finite_task("local cache", cache.run()),
+            Some(cache) => contribution.with_finite_task("local cache", cache.run_expiry_loop()),
             None => contribution,
         },
     ))

@@ -124,7 +124,9 @@ func BenchmarkCheckout(b *testing.B) {
 #[test]
 fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     let who = "the_script_for_pull_requests_finds_a_slower_go_benchmark";
-    if tools::program(who, "go", &["version"]).is_none() || tools::program(who, "git", &["--version"]).is_none() {
+    if tools::find_program(who, "go", &["version"]).is_none()
+        || tools::find_program(who, "git", &["--version"]).is_none()
+    {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

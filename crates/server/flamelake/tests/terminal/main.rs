@@ -334,7 +334,8 @@ fn what_is_looked_at_is_not_created() {
 
 #[test]
 fn names_do_not_steer_a_terminal() {
-    let Some(script) = flamelake_testkit::tools::program("names_do_not_steer_a_terminal", "script", &["--version"])
+    let Some(script) =
+        flamelake_testkit::tools::find_program("names_do_not_steer_a_terminal", "script", &["--version"])
     else {
         return;
     };

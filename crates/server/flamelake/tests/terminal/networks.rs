@@ -68,7 +68,7 @@ fn programs_behind_one_host_give_all_their_profiles() {
                 .stack("wait", &[9]),
             _ => return (404, Vec::new()),
         };
-        (200, profile.duration_ns(0).plain())
+        (200, profile.duration_ns(0).encode_uncompressed())
     });
     let server = Server::start(folder.path());
     scrape(&server, &format!("{address}/a {address}/b --interval 1s"), || {
@@ -83,8 +83,12 @@ fn programs_behind_one_host_give_all_their_profiles() {
 #[test]
 fn a_cpu_profile_has_the_length_of_the_address_unless_a_proxy_cuts_it() {
     let folder = tempfile::tempdir().unwrap();
-    let (address, paths) =
-        program(|path| (if path.ends_with("=4") { 504 } else { 200 }, ProfileBuilder::cpu().folded("work 1").plain()));
+    let (address, paths) = program(|path| {
+        (
+            if path.ends_with("=4") { 504 } else { 200 },
+            ProfileBuilder::cpu().folded_stacks("work 1").encode_uncompressed(),
+        )
+    });
     let mut lengths = Vec::new();
     scrape(
         &Server::start(folder.path()),
@@ -99,7 +103,7 @@ fn a_cpu_profile_has_the_length_of_the_address_unless_a_proxy_cuts_it() {
 #[test]
 fn a_self_signed_certificate_is_trusted_only_for_itself_and_its_name() {
     let (Some(authority), folder) =
-        (flamelake_testkit::certificates::Authority::new("self_signed"), tempfile::tempdir().unwrap())
+        (flamelake_testkit::certificates::TestCertificateAuthority::new("self_signed"), tempfile::tempdir().unwrap())
     else {
         return;
     };
@@ -113,12 +117,12 @@ fn a_self_signed_certificate_is_trusted_only_for_itself_and_its_name() {
     let files = [
         ("cert-path", folder.path().join("own.pem")),
         ("key-path", folder.path().join("own.key")),
-        ("client-ca", authority.certificate()),
+        ("client-ca", authority.certificate_path()),
         ("client-auth", "require".into()),
     ];
     let flags = files.map(|(key, file)| format!("--server.http-tls-{key}={}", file.display()));
     let target = Server::start_with(&folder.path().join("data"), &flags.each_ref().map(String::as_str));
-    let client = authority.issue("client");
+    let client = authority.issue_certificate("client");
     let port = target.url.rsplit(':').next().unwrap();
     let identity =
         format!(" --target-tls-cert {} --target-tls-key {}", client.certificate.display(), client.key.display());

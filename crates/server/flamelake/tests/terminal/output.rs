@@ -85,7 +85,7 @@ fn shells_complete_what_the_server_has() {
         ("zsh", "autoload -U compinit; compinit -u; source <(flamelake completions zsh); whence -w _flamelake"),
     ] {
         let Some(program) =
-            flamelake_testkit::tools::program("shells_complete_what_the_server_has", shell, &["--version"])
+            flamelake_testkit::tools::find_program("shells_complete_what_the_server_has", shell, &["--version"])
         else {
             continue;
         };

@@ -29,7 +29,7 @@ pub(crate) struct Terminal<'a> {
 impl Person {
     /// Returns `None` and reports a skipped test if the program `script`, which provides the pseudo-terminal, is missing.
     pub(crate) fn new(who: &str, folder: &Path, url: &str) -> Option<Self> {
-        let script = tools::program(who, "script", &["--version"])?;
+        let script = tools::find_program(who, "script", &["--version"])?;
         fs::create_dir_all(folder.join("bin")).unwrap();
         symlink(env!("CARGO_BIN_EXE_flamelake"), folder.join("bin/flamelake")).unwrap();
         Some(Self { script, folder: folder.to_owned(), url: url.to_owned() })
@@ -105,14 +105,14 @@ pub(crate) fn profiles(folder: &Path, now_ns: i64) {
             let name = format!("shop/pod=shop-{version},version={version}/{day}/cpu-{number}.pb.gz");
             write(
                 name,
-                ProfileBuilder::cpu().duration_ns(MINUTE_NS / 6).folded(&stacks),
+                ProfileBuilder::cpu().duration_ns(MINUTE_NS / 6).folded_stacks(&stacks),
                 now_ns - day * DAY_NS - number * MINUTE_NS,
             );
         }
     }
     let heap = |mebibytes: i64| {
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 524_288);
-        heap.folded(&format!("main;cache {}", mebibytes << 20))
+        heap.folded_stacks(&format!("main;cache {}", mebibytes << 20))
     };
     write("billing/heap.pb.gz".to_owned(), heap(4096), now_ns - 9 * MINUTE_NS);
     for number in 1..=9 {

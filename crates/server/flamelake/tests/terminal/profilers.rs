@@ -51,8 +51,11 @@ fn one_function_has_one_name_and_two_have_two() {
     desk.push("a --kind alloc_space", [stacks]);
     assert_eq!(desk.top("a"), ["draw 9", "__init__ (cart.py) 7", "save (x/m.py) 6", "save (y/m.py) 5", "fill 1"]);
     // Function names from an SDK are not rewritten, so they match the names that earlier releases stored.
-    desk.push("b -l version=1 -l pyroscope_spy=pyspy --now", [ProfileBuilder::cpu().folded(stacks).plain()]);
-    desk.push("b -l version=2 --now", [ProfileBuilder::cpu().folded(stacks).plain()]);
+    desk.push(
+        "b -l version=1 -l pyroscope_spy=pyspy --now",
+        [ProfileBuilder::cpu().folded_stacks(stacks).encode_uncompressed()],
+    );
+    desk.push("b -l version=2 --now", [ProfileBuilder::cpu().folded_stacks(stacks).encode_uncompressed()]);
     assert_eq!(desk.rows("query diff b version=2 --against version=1 --same-load --fail-over 1%").len(), 4);
     desk.push("c", ["12:00:01 goroutine 7 [running]:\nmain.wait[...]({0x1, 0x2})\n\tmain.go:6 +0x9\n"]);
     assert_eq!(desk.top("c"), ["main.wait 1"]);
@@ -66,7 +69,7 @@ fn other_words_give_the_same_kind() {
     assert!(desk.remarks("callers a add").contains("stacks are estimates"));
     let fgprof =
         ProfileBuilder::new(&[("samples", "count"), ("time", "nanoseconds")]).period("wallclock", "nanoseconds", 10);
-    desk.push("b --now", [fgprof.stack("wait", &[2, 20]).plain()]);
+    desk.push("b --now", [fgprof.stack("wait", &[2, 20]).encode_uncompressed()]);
     assert_eq!([desk.top("b -t wall"), desk.top("b")], [["wait 20"]; 2]);
     let open = |age| {
         ProfileBuilder::new(&[("files", "count")])
@@ -74,7 +77,7 @@ fn other_words_give_the_same_kind() {
             .duration_ns(0)
             .time_ns(ago(age))
             .stack("open", &[3])
-            .plain()
+            .encode_uncompressed()
     };
     desk.push("c", [open(30), open(15)]);
     desk.push(
@@ -118,7 +121,7 @@ fn no_time_is_invented_or_counted_twice() {
                 .time_ns(ago(600 - 100 * version - 10 * at))
                 .duration_ns(length)
                 .stack("work", &[length])
-                .plain()
+                .encode_uncompressed()
         };
         desk.push(&format!("g -l version={version}"), (0..6).map(run));
     }
@@ -142,12 +145,13 @@ fn only_counters_of_one_rate_are_subtracted() {
     };
     desk.push(
         "a",
-        [(30, 10), (20, 12), (10, 11)].map(|(age, bytes)| heap(age, 8, bytes).stack("cache", &[0, 0, 1, 9]).plain()),
+        [(30, 10), (20, 12), (10, 11)]
+            .map(|(age, bytes)| heap(age, 8, bytes).stack("cache", &[0, 0, 1, 9]).encode_uncompressed()),
     );
     desk.push(
         "b",
         [(40, 8, 900), (30, 8, 910), (20, 4, 460), (10, 4, 470)]
-            .map(|(age, rate, bytes)| heap(age, rate, bytes).plain()),
+            .map(|(age, rate, bytes)| heap(age, rate, bytes).encode_uncompressed()),
     );
     assert_eq!([desk.top("a -t alloc"), desk.top("b -t alloc")], [["fill 33"], ["fill 20"]]);
 }

@@ -34,18 +34,28 @@ fn program() -> (String, Receiver<usize>) {
                     cpu += 1;
                     match cpu {
                         1 => (500, b"Could not enable CPU profiling: cpu profiling already in use".to_vec()),
-                        _ => (200, ProfileBuilder::cpu().folded("main;work 3\n").plain()),
+                        _ => (200, ProfileBuilder::cpu().folded_stacks("main;work 3\n").encode_uncompressed()),
                     }
                 }
                 "/debug/pprof/allocs" => {
                     heap += 1;
                     let _ = sender.send(heap);
                     let bytes = ALLOCATED[heap.min(ALLOCATED.len()) - 1];
-                    (200, ProfileBuilder::heap().duration_ns(0).stack("main;fill", &[1, bytes, 1, 64]).plain())
+                    (
+                        200,
+                        ProfileBuilder::heap()
+                            .duration_ns(0)
+                            .stack("main;fill", &[1, bytes, 1, 64])
+                            .encode_uncompressed(),
+                    )
                 }
-                "/debug/pprof/goroutine" => {
-                    (200, ProfileBuilder::new(&[("goroutine", "count")]).duration_ns(0).stack("main", &[9]).plain())
-                }
+                "/debug/pprof/goroutine" => (
+                    200,
+                    ProfileBuilder::new(&[("goroutine", "count")])
+                        .duration_ns(0)
+                        .stack("main", &[9])
+                        .encode_uncompressed(),
+                ),
                 _ => (404, Vec::new()),
             };
             let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());

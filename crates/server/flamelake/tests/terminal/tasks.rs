@@ -104,7 +104,7 @@ fn ten_tasks_take_a_line_each() {
     ];
     let server = Server::start_with(&folder.path().join("data"), &flags);
     let Some(person) = Person::new(who, folder.path(), &server.url) else { return };
-    let has_go = tools::program(who, "go", &["version"]).is_some();
+    let has_go = tools::find_program(who, "go", &["version"]).is_some();
     profiles(&folder.path().join("profiles"), SystemClock::shared().unix_nanos());
     let page = std::fs::read_to_string(package_dir().join("../../../docs/terminal.md")).unwrap();
     let terminal = Terminal { columns: 120, lines: 40, variables: &[("NO_COLOR", "1")] };
@@ -163,7 +163,7 @@ fn long_ranges_are_merged_and_states_averaged() {
     for (name, at_ms) in [("before", now_ms - 1), ("within", now_ms)] {
         let file = folder.path().join(name);
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 524_288);
-        std::fs::write(&file, heap.folded("main;cache 4096").time_ns(at_ms * 1_000_000).gzip()).unwrap();
+        std::fs::write(&file, heap.folded_stacks("main;cache 4096").time_ns(at_ms * 1_000_000).gzip()).unwrap();
         server.run(&["push", file.to_str().unwrap(), "--label=service_name=edge"]);
     }
     let from = now_ms.to_string();

@@ -11,7 +11,7 @@ use flamelake_model::{
     DAY_MS, ErrorCode, HasErrorCode as _, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs,
 };
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_runtime::{format_error_chain, pause};
+use flamelake_runtime::{format_error_chain, yield_to_other_tasks};
 use tracing::warn;
 
 use crate::changes::to_status;
@@ -77,11 +77,11 @@ impl BlockCounter<'_> {
                 .iter()
                 .map(|other| other.shard)
                 .filter(|shard| shard.contains(block.shard))
-                .min_by_key(|shard| shard.bits());
+                .min_by_key(|shard| shard.prefix_bits());
             shards.entry(largest).or_default().push(block);
         }
         for blocks in shards.into_values() {
-            let parts = blocks.iter().map(|block| block.profiles()).sum::<u64>().div_ceil(ROWS_MAX).max(1) as i64;
+            let parts = blocks.iter().map(|block| block.profile_count()).sum::<u64>().div_ceil(ROWS_MAX).max(1) as i64;
             for part in 0..parts {
                 let [from, until] =
                     [part, part + 1].map(|part| TimestampMs(day * DAY_MS + DAY_MS * part / parts).to_ns().0);
@@ -111,7 +111,7 @@ impl BlockCounter<'_> {
         }
         // The catalog has no counts per day, so attribute all profiles of a damaged block to its first day.
         for block in damaged.values().filter(|block| *days_of(block).start() == day) {
-            let mut rest = block.profiles();
+            let mut rest = block.profile_count();
             for ServiceRows { service, profiles, .. } in self.list_services(tenant, block).await? {
                 *counts.entry(service).or_default() += profiles;
                 rest = rest.saturating_sub(profiles);
@@ -149,7 +149,7 @@ impl BlockCounter<'_> {
         let mut sizes = BTreeMap::<String, u64>::new();
         for block in state.blocks.values() {
             let mut bytes = block.bytes;
-            let mut rows = block.samples() + block.profiles();
+            let mut rows = block.sample_count() + block.profile_count();
             for ServiceRows { service, samples, profiles } in self.list_services(tenant, block).await? {
                 let own_rows = rows.min(samples + profiles);
                 let own = (u128::from(bytes) * u128::from(own_rows) / u128::from(rows.max(1))) as u64;
@@ -187,8 +187,8 @@ pub(super) async fn read_ids(
                     own.extend(rows.iter().map(|row| row.id))
                 })
                 .await?;
-            reader.forget(part);
-            pause().await;
+            reader.evict_partition(part);
+            yield_to_other_tasks().await;
         }
     }
     Ok(ids)

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use crate::changes::to_status;
 use crate::members::MemberRequest;
-use crate::service::Admin;
+use crate::service::AdminService;
 use crate::token_uses::USES_FOLDER;
 
 const FOLDER: &str = "admin/meters/";
@@ -32,10 +32,10 @@ fn day_of(key: &str) -> Option<i64> {
     key.strip_prefix(FOLDER)?.split_once('-')?.0.parse().ok()
 }
 
-impl Admin {
+impl AdminService {
     pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
         let mut days = Meters::new();
-        self.deps.meters.iter().for_each(|meter| meter.add_to(&mut days, tenant));
+        self.deps.meters.iter().for_each(|meter| meter.add_usage_to(&mut days, tenant));
         days
     }
 

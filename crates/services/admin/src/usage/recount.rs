@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{BlockUnderRemoval, DerivedData};
+use flamelake_api::roles::{BlockUnderRemoval, DerivedDataStore};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
@@ -14,7 +14,7 @@ use super::blocks::{BlockCounter, days_of, list_blocks_of_day, to_day};
 use super::meters::Meters;
 use super::statement::{DayUsage, FOLDER, Month, PendingRemoval, Statement, to_date};
 use crate::changes::to_status;
-use crate::service::Admin;
+use crate::service::AdminService;
 
 /// How long after the end of a day its usage can still change. By then, its rows are in merged blocks and its usage counters are saved.
 const SETTLING_MS: i64 = 4 * HOUR_MS;
@@ -36,7 +36,7 @@ enum Occasion<'a> {
     AfterRemoval(&'a [BlockUnderRemoval]),
 }
 
-impl Admin {
+impl AdminService {
     /// Returns the first day whose usage can still change, in days since the Unix epoch.
     pub(crate) fn first_open_day(&self) -> i64 {
         (self.now_ms() - SETTLING_MS).div_euclid(DAY_MS)
@@ -180,7 +180,7 @@ impl Occasion<'_> {
 /// Counts profiles before a delete or the retention removes them, because they are billed too. Billing must not block the removal, so a
 /// failure is only reported.
 #[async_trait]
-impl DerivedData for Admin {
+impl DerivedDataStore for AdminService {
     async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::meters::Meters;
 use super::statement::{FOLDER, Month, Statement, to_date};
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
-use crate::service::Admin;
+use crate::service::AdminService;
 
 const ROWS_MAX: usize = 400_000;
 
@@ -29,7 +29,7 @@ pub(crate) enum ReportAudience {
     Tenant,
 }
 
-impl Admin {
+impl AdminService {
     /// Returns the usage of one tenant in a month, or of all tenants if `only` is `None`.
     pub(crate) async fn report_usage(
         &self,
@@ -85,7 +85,7 @@ impl Admin {
 
     /// Reads a tenant's stored usage for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
     async fn read_statement(&self, month: Month, life: &TenantLife) -> Result<Option<Statement>, StatusError> {
-        match self.deps.directory.statements(month, life).newest(&life.tenant).await {
+        match self.deps.directory.statements(month, life).read_newest(&life.tenant).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 warn!(tenant = %life.tenant, error = error.message, "a monthly usage record is damaged: delete the object to fall back to its previous version");
                 Ok(None)

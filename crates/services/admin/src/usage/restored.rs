@@ -14,27 +14,27 @@ use flamelake_runtime::{boxed, format_error_chain};
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
-use crate::directory::Directory;
+use crate::directory::TenantDirectory;
 
 /// Records the blocks of a restore in the tenant's usage statements, so that their profiles are not billed again.
 #[derive(Debug)]
-pub struct RestoreCredit {
-    directory: Arc<Directory>,
+pub struct RestoredProfilesRecorder {
+    directory: Arc<TenantDirectory>,
     catalog: Arc<CatalogStore>,
     life: TenantLife,
     /// The days for which this restore has already recorded the profiles of a block.
     begun_days: BTreeSet<i64>,
 }
 
-impl RestoreCredit {
-    pub(crate) fn new(directory: Arc<Directory>, catalog: Arc<CatalogStore>, life: TenantLife) -> Self {
+impl RestoredProfilesRecorder {
+    pub(crate) fn new(directory: Arc<TenantDirectory>, catalog: Arc<CatalogStore>, life: TenantLife) -> Self {
         Self { directory, catalog, life, begun_days: BTreeSet::new() }
     }
 
     /// Records the profiles of a block that is about to be restored. Call it before the block is committed. The block's files are read from
     /// the tenant `owner` in `bucket`, and `state` is the catalog that will receive it.
     #[boxed]
-    pub async fn announce(
+    pub async fn record_block_before_restore(
         &mut self,
         bucket: &Bucket,
         owner: &TenantId,
@@ -42,7 +42,7 @@ impl RestoreCredit {
         state: &CatalogState,
     ) -> Result<(), StatusError> {
         // Hourly sums are not billed by the profile.
-        if block.is_hourly || block.profiles() == 0 {
+        if block.is_hourly || block.profile_count() == 0 {
             return Ok(());
         }
         for day in days_of(block) {
@@ -69,7 +69,10 @@ impl RestoreCredit {
                 }
                 Ok(())
             };
-            self.directory.statements(Month::from_day(day), &self.life).change(&self.life.tenant, credit).await?;
+            self.directory
+                .statements(Month::from_day(day), &self.life)
+                .edit_in_place(&self.life.tenant, credit)
+                .await?;
         }
         Ok(())
     }

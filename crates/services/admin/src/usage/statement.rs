@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, Datelike as _, NaiveDate};
-use flamelake_api::roles::meter::{Meter, OTHER_SERVICES, SERVICES_MAX};
+use flamelake_api::roles::meter::{OTHER_SERVICES, SERVICES_MAX, UsageMeter};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{DAY_MS, TenantLife};
 use flamelake_object_storage::NumberedDocument;
 use flamelake_wire::admin::Work;
 use serde::{Deserialize, Serialize};
 
-use crate::directory::Directory;
+use crate::directory::TenantDirectory;
 
 pub(super) const FOLDER: &str = "admin/usage/";
 
@@ -104,7 +104,7 @@ impl DayUsage {
     }
 
     pub(super) fn service(&mut self, name: &str) -> &mut ServiceUsage {
-        let name = Some(Meter::shorten(name))
+        let name = Some(UsageMeter::truncate_service_name(name))
             .filter(|name| self.services.len() < SERVICES_MAX || self.services.contains_key(*name));
         self.services.entry(name.unwrap_or(OTHER_SERVICES).to_owned()).or_default()
     }
@@ -142,7 +142,7 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-impl Directory {
+impl TenantDirectory {
     pub(super) fn statements(&self, month: Month, life: &TenantLife) -> NumberedDocument<Statement> {
         NumberedDocument::new(self.bucket.clone(), self.clock.clone(), "", "figures of usage")
             .in_folder(format!("{FOLDER}{month}/{life}/"))

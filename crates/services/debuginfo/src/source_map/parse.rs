@@ -9,7 +9,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::declarations::{Declaration, SourceText};
-use crate::error::ConvertError;
+use crate::error::SymbolTableConversionError;
 
 /// Marks a position without a source, or without a name.
 const NONE: u32 = u32::MAX;
@@ -73,12 +73,13 @@ pub(super) struct SourceMap {
 }
 
 impl SourceMap {
-    pub(super) fn parse(file: &[u8]) -> Result<Self, ConvertError> {
+    pub(super) fn parse(file: &[u8]) -> Result<Self, SymbolTableConversionError> {
         // Skip the optional `)]}` line before the JSON, which contains no opening brace.
         let start = file.iter().position(|byte| *byte == b'{').unwrap_or(0);
-        let raw = serde_json::from_slice(&file[start..]).map_err(|error| ConvertError::SourceMap(error.to_string()))?;
+        let raw = serde_json::from_slice(&file[start..])
+            .map_err(|error| SymbolTableConversionError::SourceMap(error.to_string()))?;
         let mut map = Self::default();
-        map.add(raw, Offset::default()).map_err(|why| ConvertError::SourceMap(why.to_owned()))?;
+        map.add(raw, Offset::default()).map_err(|why| SymbolTableConversionError::SourceMap(why.to_owned()))?;
         map.positions.sort_by_key(|position| (position.line, position.column));
         Ok(map)
     }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use flamelake_debuginfo::{build_id_of, convert};
+use flamelake_debuginfo::{convert_elf_to_symbol_table, read_elf_build_id};
 use flamelake_testkit::fuzz;
 
 const SOURCE: &str = "static inline __attribute__((always_inline)) long in(long x) { return x * 31 ^ x >> 3; }\n\
@@ -34,12 +34,12 @@ fn fuzz_binaries() {
         );
         return;
     };
-    let id = build_id_of(&corpus[0]).unwrap().unwrap();
-    assert!(convert(&corpus[0], &id, UNPACKED_BYTES_MAX).unwrap().rows > 5);
+    let id = read_elf_build_id(&corpus[0]).unwrap().unwrap();
+    assert!(convert_elf_to_symbol_table(&corpus[0], &id, UNPACKED_BYTES_MAX).unwrap().rows > 5);
     let mut good = 0;
-    fuzz::run("fuzz_binaries", &corpus, |file| {
-        let id = build_id_of(file).ok().flatten().unwrap_or_default();
-        good += usize::from(convert(file, &id, UNPACKED_BYTES_MAX).is_ok());
+    fuzz::fuzz_with_mutations("fuzz_binaries", &corpus, |file| {
+        let id = read_elf_build_id(file).ok().flatten().unwrap_or_default();
+        good += usize::from(convert_elf_to_symbol_table(file, &id, UNPACKED_BYTES_MAX).is_ok());
     });
     assert!(good > 100, "only {good} of the mutated files gave a table: the target asks too little");
 }

@@ -7,7 +7,7 @@ use arrow_array::cast::AsArray as _;
 use arrow_array::types::{Int32Type, UInt16Type};
 use arrow_array::{ArrayAccessor as _, StringArray};
 use bytes::Bytes;
-use flamelake_debuginfo::{build_id_of, convert};
+use flamelake_debuginfo::{convert_elf_to_symbol_table, read_elf_build_id};
 use flamelake_testkit::tools;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
@@ -46,7 +46,7 @@ fn with_names_elsewhere(assembly: &str) -> String {
 
 /// The distinct pairs of depth and function name in the converted table.
 fn frames(file: &[u8]) -> Vec<(u16, String)> {
-    let table = convert(file, &build_id_of(file).unwrap().unwrap(), 16 << 20).unwrap().table;
+    let table = convert_elf_to_symbol_table(file, &read_elf_build_id(file).unwrap().unwrap(), 16 << 20).unwrap().table;
     let mut frames = Vec::new();
     for batch in ParquetRecordBatchReaderBuilder::try_new(Bytes::from(table)).unwrap().build().unwrap() {
         let batch = batch.unwrap();
@@ -63,7 +63,7 @@ fn frames(file: &[u8]) -> Vec<(u16, String)> {
 #[test]
 fn an_inlined_function_without_a_name_does_not_get_that_of_its_caller() {
     let who = "an_inlined_function_without_a_name_does_not_get_that_of_its_caller";
-    if tools::program(who, "gcc", &["--version"]).is_none() {
+    if tools::find_program(who, "gcc", &["--version"]).is_none() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

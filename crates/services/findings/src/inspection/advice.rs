@@ -1,8 +1,8 @@
 //! Checks the last hour of a service's profiles for known patterns of wasteful code.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
-use flamelake_analysis::waste::{CORES_MIN, Waste, find_waste};
-use flamelake_analysis::watch::{ProfileSelection, Subject};
+use flamelake_analysis::waste::{WASTED_CORES_MIN, Waste, find_cpu_waste};
+use flamelake_analysis::watch::{MeasuredResource, ProfileSelection};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
@@ -11,22 +11,23 @@ use crate::reader::{ProfiledFleet, run_blocking};
 
 impl Inspection<'_> {
     pub(crate) async fn give_advice(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
-        let Some(profiled) = self.read_subject(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
+        let Some(profiled) = self.read_subject(MeasuredResource::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
-        let hour = profiled.fleet.part(span.last(HOUR_MS));
-        let (cores, _) = Subject::Cpu.to_rate(profiled.fleet.usage(hour.span).together());
+        let hour = profiled.fleet.select_profiles_in(span.keep_last_ms(HOUR_MS));
+        let (cores, _) =
+            MeasuredResource::Cpu.to_display_rate(profiled.fleet.usage(hour.span).total_of_all_processes());
         let mut wastes = Vec::new();
-        if cores >= CORES_MIN {
+        if cores >= WASTED_CORES_MIN {
             let cpu = self.reader.read_tree(&profiled.profile_type, &hour).await?;
             let allocations = match self
                 .reader
-                .read_subject(&hour.selector, self.inventory, Subject::Allocations, hour.span)
+                .read_subject(&hour.selector, self.inventory, MeasuredResource::Allocations, hour.span)
                 .await?
             {
                 Some(profiled) => Some(self.reader.read_tree(&profiled.profile_type, &hour).await?),
                 None => None,
             };
-            wastes = run_blocking(move || find_waste(&cpu, cores, allocations.as_ref())).await?;
+            wastes = run_blocking(move || find_cpu_waste(&cpu, cores, allocations.as_ref())).await?;
         }
         let findings = wastes.into_iter().map(|waste| self.describe_waste(&profiled, &hour, waste)).collect();
         self.replace(FindingKind::Advice, findings, span.until_ms, changes);
@@ -37,7 +38,7 @@ impl Inspection<'_> {
         Finding {
             version: profiled.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
             summary: waste.summary(),
-            function: waste.leading_function().to_owned(),
+            function: waste.function_to_investigate().to_owned(),
             other_functions: waste.callers.iter().skip(1).map(|caller| caller.function.clone()).collect(),
             rule: waste.rule.clone(),
             remedy: waste.remedy.clone(),

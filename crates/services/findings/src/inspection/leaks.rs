@@ -2,7 +2,8 @@
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
 use flamelake_analysis::watch::{
-    LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakSite, LeakVerdict, ProfileSelection, Subject, find_sites,
+    DetectableLeaks, LEAK_WINDOW_MS, Leak, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, ProfileSelection,
+    find_leak_sites,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -19,22 +20,25 @@ impl Inspection<'_> {
     pub(super) fn awaits_leak_check(&self) -> bool {
         match self.known.leak_coverage.get(&service_key(self.service)) {
             None => self.inventory.can_show_leaks(),
-            Some(LeakCoverage::TooEarly(ready_ms)) => *ready_ms <= self.span.until_ms,
+            Some(DetectableLeaks::TooEarly(ready_ms)) => *ready_ms <= self.span.until_ms,
             Some(_) => false,
         }
     }
 
     pub(super) async fn find_leaks(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
-        let has_memory = self.inventory.types.contains_key(&Subject::Memory);
+        let has_memory = self.inventory.types.contains_key(&MeasuredResource::Memory);
         let mut coverages = Vec::new();
-        for subject in [if has_memory { Subject::Memory } else { Subject::SampledMemory }, Subject::Goroutines] {
+        for subject in [
+            if has_memory { MeasuredResource::Memory } else { MeasuredResource::SampledMemory },
+            MeasuredResource::Goroutines,
+        ] {
             if let Some(profiled) = self.read_subject(subject, LEAK_WINDOW_MS).await? {
                 coverages.push(Box::pin(self.find_rising(&profiled, changes)).await?);
             }
         }
-        if let Some(profiled) = self.read_subject(Subject::LeakedGoroutines, HOUR_MS).await? {
+        if let Some(profiled) = self.read_subject(MeasuredResource::LeakedGoroutines, HOUR_MS).await? {
             self.find_blocked(&profiled, changes).await?;
-            coverages.push(LeakCoverage::All);
+            coverages.push(DetectableLeaks::All);
         }
         // Record which leaks this check could have detected. If the service's profile types differ in that, record the weakest result.
         if let Some(least) = coverages.into_iter().min() {
@@ -50,7 +54,7 @@ impl Inspection<'_> {
         pushes: u64,
     ) -> Result<Vec<LeakSite>, StatusError> {
         let tree = self.reader.read_tree(&profiled.profile_type, part).await?;
-        run_blocking(move || find_sites(&tree, pushes)).await
+        run_blocking(move || find_leak_sites(&tree, pushes)).await
     }
 
     /// Returns the unresolved leak findings that these profiles can confirm or resolve.
@@ -58,7 +62,8 @@ impl Inspection<'_> {
         let known = self.unresolved(FindingKind::Leak).map(|stored| &stored.finding);
         known
             .filter(|it| {
-                Subject::from_profile_type(&it.profile_type) == Some(profiled.subject) && it.seen_ms <= until_ms
+                MeasuredResource::from_profile_type(&it.profile_type) == Some(profiled.subject)
+                    && it.seen_ms <= until_ms
             })
             .collect()
     }
@@ -69,10 +74,10 @@ impl Inspection<'_> {
         &self,
         profiled: &ProfiledFleet,
         changes: &mut Vec<DocumentChange>,
-    ) -> Result<LeakCoverage, StatusError> {
+    ) -> Result<DetectableLeaks, StatusError> {
         let fleet = profiled.fleet.clone();
         let subject = profiled.subject;
-        let plan = match run_blocking(move || LeakPlan::new(&fleet, subject)).await? {
+        let plan = match run_blocking(move || LeakCheckPlan::new(&fleet, subject)).await? {
             Ok(plan) => plan,
             Err(coverage) => return Ok(coverage),
         };
@@ -85,7 +90,7 @@ impl Inspection<'_> {
             probes.push(sites);
         }
         let known = self.known_leaks(profiled, plan.window.until_ms);
-        let mut functions = plan.choose_suspects(&probes);
+        let mut functions = plan.choose_possibly_leaking_functions(&probes);
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
@@ -95,7 +100,7 @@ impl Inspection<'_> {
         let mut new = 0;
         for function in &functions {
             let own: Vec<_> = sums.iter_mut().map(|sums| sums.remove(function).unwrap_or_default()).collect();
-            match (plan.judge(&own), known.iter().find(|old| old.function == *function)) {
+            match (plan.check_function_for_leak(&own), known.iter().find(|old| old.function == *function)) {
                 (LeakVerdict::Leaks(leak), old) if old.is_some() || new < LEAKS_MAX => {
                     new += usize::from(old.is_none());
                     changes.push(to_change(self.describe_leak(profiled, &plan, function, *leak)));
@@ -109,7 +114,7 @@ impl Inspection<'_> {
                 _ => {}
             }
         }
-        Ok(plan.coverage())
+        Ok(plan.detectable_leaks())
     }
 
     fn new_leak(&self, profiled: &ProfiledFleet, function: &str) -> Finding {
@@ -117,8 +122,8 @@ impl Inspection<'_> {
         Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, profiled) }
     }
 
-    fn describe_leak(&self, profiled: &ProfiledFleet, plan: &LeakPlan, function: &str, leak: Leak) -> Finding {
-        let is_memory = profiled.subject != Subject::Goroutines;
+    fn describe_leak(&self, profiled: &ProfiledFleet, plan: &LeakCheckPlan, function: &str, leak: Leak) -> Finding {
+        let is_memory = profiled.subject != MeasuredResource::Goroutines;
         Finding {
             summary: leak.describe(profiled.subject, function),
             version: leak.version,
@@ -130,7 +135,7 @@ impl Inspection<'_> {
             evidence: Evidence {
                 baseline: Some(to_scope("early", &leak.ends[0])),
                 candidate: to_scope("late", &leak.ends[1]),
-                timeline: Some(to_scope(self.service, &profiled.fleet.part(plan.window))),
+                timeline: Some(to_scope(self.service, &profiled.fleet.select_profiles_in(plan.window))),
                 process_labels: plan.process_labels.clone(),
                 restarts: leak.restarts,
                 basis: String::new(),
@@ -147,7 +152,7 @@ impl Inspection<'_> {
         changes: &mut Vec<DocumentChange>,
     ) -> Result<(), StatusError> {
         let Some(window) = profiled.fleet.span() else { return Ok(()) };
-        let hour = profiled.fleet.part(window.last(HOUR_MS));
+        let hour = profiled.fleet.select_profiles_in(window.keep_last_ms(HOUR_MS));
         let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_pushes(hour.span)).await?;
         sites.truncate(LEAKS_MAX);
         let gone = self
@@ -170,8 +175,11 @@ impl Inspection<'_> {
                 seen_ms: window.until_ms,
                 evidence: Evidence {
                     candidate: to_scope("late", &hour),
-                    timeline: Some(to_scope(self.service, &profiled.fleet.part(window.last(LEAK_WINDOW_MS)))),
-                    process_labels: profiled.fleet.process_labels(),
+                    timeline: Some(to_scope(
+                        self.service,
+                        &profiled.fleet.select_profiles_in(window.keep_last_ms(LEAK_WINDOW_MS)),
+                    )),
+                    process_labels: profiled.fleet.distinguishing_label_names(),
                     ..Evidence::default()
                 },
                 ..self.new_leak(profiled, &site.function)

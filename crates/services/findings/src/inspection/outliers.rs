@@ -1,7 +1,7 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState};
-use flamelake_analysis::watch::{CELL_MS, Outlier, Subject, find_outliers};
+use flamelake_analysis::watch::{MeasuredResource, Outlier, USAGE_INTERVAL_MS, find_outliers};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, route_by, to_scope};
@@ -14,7 +14,7 @@ const LOOK_BACK_MS: i64 = 5 * HOUR_MS / 2;
 
 impl Inspection<'_> {
     pub(super) async fn find_outliers(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
-        let Some(profiled) = self.read_subject(Subject::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
+        let Some(profiled) = self.read_subject(MeasuredResource::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
         let fleet = profiled.fleet.clone();
         let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);
         let outliers =
@@ -28,8 +28,8 @@ impl Inspection<'_> {
     fn describe_outlier(&self, profiled: &ProfiledFleet, outlier: Outlier, until_ms: i64) -> Finding {
         let Outlier { process, labels, function, version, process_labels, span, timeline, sides, rates, basis } =
             outlier;
-        let (cores, unit) = Subject::Cpu.to_rate(rates[1] - rates[0]);
-        let is_over = span.until_ms + 2 * CELL_MS < until_ms;
+        let (cores, unit) = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
+        let is_over = span.until_ms + 2 * USAGE_INTERVAL_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
         Finding {
             state: if is_over { FindingState::Resolved } else { FindingState::Open },

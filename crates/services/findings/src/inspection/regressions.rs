@@ -2,8 +2,8 @@
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState, Scope};
 use flamelake_analysis::watch::{
-    HISTORY_MS, NoVerdictReason, ProfileSelection, Regression, RegressionCause, RegressionSearch, RolloutOutcome,
-    Subject, TimeSpan,
+    MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_HISTORY_MS, Regression, RegressionCause,
+    RegressionSearch, RolloutOutcome, TimeSpan,
 };
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 
@@ -16,7 +16,7 @@ use crate::reader::{ProfiledFleet, select_service};
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
 /// How far back the search for regressions reads. It covers the earlier profiles with which a change is compared, and the time in which the
 /// previous version may have stopped.
-const LOOK_BACK_MS: i64 = HISTORY_MS + 2 * HOUR_MS;
+const LOOK_BACK_MS: i64 = REGRESSION_HISTORY_MS + 2 * HOUR_MS;
 /// Once a day, the search for regressions reaches this far back, to find costs that grow gradually.
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
 
@@ -32,10 +32,10 @@ impl Inspection<'_> {
 
     async fn search_all(&self, due: &mut DueRollouts, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let is_periodic = self.is_due(SEARCH_EVERY_MS);
-        let is_followed = |subject: Subject| {
+        let is_followed = |subject: MeasuredResource| {
             let mut open = self.unresolved(FindingKind::Regression);
             self.is_due(HOUR_MS)
-                && open.any(|stored| Subject::from_profile_type(&stored.finding.profile_type) == Some(subject))
+                && open.any(|stored| MeasuredResource::from_profile_type(&stored.finding.profile_type) == Some(subject))
         };
         let selector = select_service(self.service);
         let until_ms = self.span.until_ms;
@@ -50,8 +50,12 @@ impl Inspection<'_> {
             true => self.inventory.clone(),
             false => self.reader.list_services(&selector, window).await?.remove(self.service).unwrap_or_default(),
         };
-        let time = if inventory.types.contains_key(&Subject::Cpu) { Subject::Cpu } else { Subject::Wall };
-        for subject in [time, Subject::Allocations] {
+        let time = if inventory.types.contains_key(&MeasuredResource::Cpu) {
+            MeasuredResource::Cpu
+        } else {
+            MeasuredResource::Wall
+        };
+        for subject in [time, MeasuredResource::Allocations] {
             // CPU or wall time is checked first. If that check has found a regression or needs more profiles, allocations need not be
             // checked.
             let is_settled = |it: &RolloutResult| {
@@ -67,7 +71,7 @@ impl Inspection<'_> {
                 continue;
             };
             let is_known = |it: &Finding| {
-                (it.kind, &*it.service, Subject::from_profile_type(&it.profile_type))
+                (it.kind, &*it.service, MeasuredResource::from_profile_type(&it.profile_type))
                     == (FindingKind::Regression, self.service, Some(subject))
                     && (it.resolved_ms.is_none() || it.seen_ms > window.from_ms)
             };
@@ -78,7 +82,7 @@ impl Inspection<'_> {
                 span: TimeSpan::new(from_ms, until_ms),
                 due: open,
                 may_wait: self.occasion != InspectionTrigger::Refresh,
-                requests: if subject == Subject::Cpu {
+                requests: if subject == MeasuredResource::Cpu {
                     self.reader.read_requests(self.service, window).await
                 } else {
                     Vec::new()
@@ -118,11 +122,11 @@ impl Inspection<'_> {
     /// ignored.
     async fn find_place(&self, profiled: &ProfiledFleet, regression: &mut Regression) {
         let Regression { function, sides: [_, candidate], onset, .. } = regression;
-        let focus = onset.explanation.write_line_filter();
+        let focus = onset.explanation.build_callee_stack_filter();
         if !function.is_empty()
             && let Ok(lines) = self.reader.read_lines(&profiled.profile_type, candidate, function, &focus).await
         {
-            onset.explanation.choose_place(&lines);
+            onset.explanation.choose_source_line(&lines);
         }
     }
 
@@ -141,13 +145,13 @@ impl Inspection<'_> {
             return stored;
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
-            let total = fleet.mean_in(TimeSpan::new(regression.since_ms, seen_ms).last(DAY_MS));
+            let total = fleet.mean_usage_per_second(TimeSpan::new(regression.since_ms, seen_ms).keep_last_ms(DAY_MS));
             let (growth, summary) = regression.describe(*subject, total);
-            let (amount, unit) = subject.to_rate(growth.excess());
+            let (amount, unit) = subject.to_display_rate(growth.additional_cost());
             finding.summary = summary;
             finding.amount = amount;
             finding.unit = unit.to_owned();
-            finding.cores = if *subject == Subject::Cpu { amount } else { 0.0 };
+            finding.cores = if *subject == MeasuredResource::Cpu { amount } else { 0.0 };
             finding.seen_ms = seen_ms.clamp(finding.seen_ms, self.span.until_ms);
         }
         if let Some(course) = regression.courses.iter().find(|course| course.is_open) {

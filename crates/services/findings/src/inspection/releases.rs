@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{EnvironmentVerdict, Evidence, Release, Verdict};
-use flamelake_analysis::watch::{JUDGED_AFTER_MS, NoVerdictReason, Rollout, RolloutOutcome, Subject};
+use flamelake_analysis::watch::{MeasuredResource, NoVerdictReason, RELEASE_PASS_AGE_MIN_MS, Rollout, RolloutOutcome};
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::{Inspection, InspectionTrigger, to_scope};
@@ -22,7 +22,7 @@ pub(super) type DueRollouts = BTreeMap<(String, String), Vec<RolloutResult>>;
 
 /// The result of checking one version in one environment (a rollout) for one measurement, such as CPU time.
 pub(super) struct RolloutResult {
-    pub(super) subject: Subject,
+    pub(super) subject: MeasuredResource,
     pub(super) profile_type: String,
     pub(super) rollout: Rollout,
     /// The summary of the regression if this version has one in this environment, and otherwise empty.
@@ -89,7 +89,7 @@ impl Inspection<'_> {
             let is_aborted =
                 judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
             // The pause between checks grows with the age of the release, which limits the number of checks.
-            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + JUDGED_AFTER_MS);
+            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_PASS_AGE_MIN_MS);
             if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
                 // The message of the error may name blocks and cluster members, so it is only logged.
                 new.reason =
@@ -133,8 +133,8 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
     let mut open = None;
     for RolloutResult { subject, rollout, summary, .. } in judged {
         let name = match subject {
-            Subject::Cpu => "CPU time",
-            Subject::Wall => "wall time",
+            MeasuredResource::Cpu => "CPU time",
+            MeasuredResource::Wall => "wall time",
             _ => "allocations",
         };
         match rollout.outcome {

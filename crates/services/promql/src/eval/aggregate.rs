@@ -9,13 +9,17 @@ use crate::ast::{Aggregate, Aggregator, Expr, Grouping};
 use crate::document;
 use crate::eval::Evaluator;
 use crate::over_time::{max_ignoring_nan, mean, min_ignoring_nan, quantile, sum, variance};
-use crate::values::{Series, Steps, Vector, VectorBuilder, execution_error};
+use crate::values::{EvaluationTimes, Series, Vector, VectorBuilder, execution_error};
 
 /// The name and labels that the series of a group share.
 type Key = (Option<Arc<str>>, Labels);
 
 /// Evaluates an aggregation. The groups of the result are sorted.
-pub(crate) fn aggregate(evaluator: &Evaluator<'_>, aggregate: &Aggregate, steps: Steps) -> Result<Vector, StatusError> {
+pub(crate) fn aggregate(
+    evaluator: &Evaluator<'_>,
+    aggregate: &Aggregate,
+    steps: EvaluationTimes,
+) -> Result<Vector, StatusError> {
     let parameter = aggregate.parameter.as_ref();
     let input = evaluator.vector(&aggregate.expr, steps)?;
     let groups = groups(&input.series, &aggregate.grouping);
@@ -91,7 +95,7 @@ fn reduce_groups(
     evaluator: &Evaluator<'_>,
     series: &[Series],
     groups: &[(Key, Vec<usize>)],
-    steps: Steps,
+    steps: EvaluationTimes,
     reduce: impl Fn(usize, &mut [f64]) -> f64,
 ) -> Result<Vector, StatusError> {
     let mut result = VectorBuilder::new(steps.count, evaluator.budget);
@@ -118,7 +122,7 @@ fn select_k(
     groups: &[(Key, Vec<usize>)],
     counts: &[f64],
     op: Aggregator,
-    steps: Steps,
+    steps: EvaluationTimes,
 ) -> Result<Vector, StatusError> {
     let mut result = VectorBuilder::new(steps.count, evaluator.budget);
     let mut ranked: Vec<(usize, f64)> = Vec::new();
@@ -148,7 +152,7 @@ fn count_values(
     series: &[Series],
     groups: &[(Key, Vec<usize>)],
     label: &str,
-    steps: Steps,
+    steps: EvaluationTimes,
 ) -> Result<Vector, StatusError> {
     if label.is_empty() || label == label_name::NAME {
         return Err(execution_error(format!("invalid label name {label:?} of count_values")));
@@ -159,7 +163,7 @@ fn count_values(
             for (at, value) in series[*member].values.iter().enumerate() {
                 let Some(value) = value else { continue };
                 let mut builder = LabelsBuilder::from_labels(labels);
-                builder.set(label, &document::PlainFloat(*value).to_string());
+                builder.set(label, &document::FloatWithoutExponent(*value).to_string());
                 let index = result.index_of(name.clone(), builder.build())?;
                 result.add(index, at, 1.0);
             }

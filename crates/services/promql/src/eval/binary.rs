@@ -7,10 +7,10 @@ use flamelake_model::StatusError;
 
 use crate::ast::{Binary, BinaryOp};
 use crate::eval::Evaluator;
-use crate::values::{Steps, Value, Vector};
+use crate::values::{EvaluationTimes, Value, Vector};
 
 /// Evaluates a binary operation. The parser has already checked the types of its operands.
-pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: Steps) -> Result<Value, StatusError> {
+pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: EvaluationTimes) -> Result<Value, StatusError> {
     let left = evaluator.evaluate(&binary.left, steps)?;
     let right = evaluator.evaluate(&binary.right, steps)?;
     let vector = match (left, right) {

@@ -8,7 +8,7 @@ use crate::ast::{Call, Expr};
 use crate::calendar;
 use crate::eval::{Evaluator, SamplePart};
 use crate::functions::Body;
-use crate::values::{Series, Steps, Value, Vector, execution_error};
+use crate::values::{EvaluationTimes, Series, Value, Vector, execution_error};
 
 /// Maximum length of the replacement in `label_replace`. It limits how much one call can enlarge a label value. `SOURCES_MAX` does the same
 /// for `label_join`, by limiting its number of source labels.
@@ -16,7 +16,7 @@ const REPLACEMENT_BYTES_MAX: usize = 1024;
 const SOURCES_MAX: usize = 64;
 
 /// Evaluates a call. The parser has already checked the number and types of its arguments.
-pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Result<Value, StatusError> {
+pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: EvaluationTimes) -> Result<Value, StatusError> {
     let argument = |at: usize| {
         call.arguments.get(at).ok_or_else(|| {
             StatusError::internal(
@@ -114,12 +114,12 @@ fn single_series(evaluator: &Evaluator<'_>, values: Vec<f64>) -> Result<Vector, 
     Vector::new(vec![Series { name: None, labels: Labels::default(), values }], evaluator.budget)
 }
 
-fn now(evaluator: &Evaluator<'_>, steps: Steps) -> Result<Vector, StatusError> {
+fn now(evaluator: &Evaluator<'_>, steps: EvaluationTimes) -> Result<Vector, StatusError> {
     single_series(evaluator, steps.iter().map(|at| at as f64 / 1000.0).collect())
 }
 
 /// At each step, the value of the only series, or NaN unless there is exactly one.
-fn to_scalar(vector: &Vector, steps: Steps) -> Vec<f64> {
+fn to_scalar(vector: &Vector, steps: EvaluationTimes) -> Vec<f64> {
     let at = |at: usize| {
         let mut present = vector.series.iter().filter_map(|series| series.values[at]);
         match (present.next(), present.next()) {

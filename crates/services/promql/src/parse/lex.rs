@@ -3,7 +3,7 @@
 use flamelake_model::StatusError;
 use flamelake_model::selector::unquote;
 
-use super::SPAN_MS_MAX;
+use super::TIME_MS_MAX;
 use crate::ast::UNITS;
 
 /// A token of a query.
@@ -188,7 +188,7 @@ impl<'a> Lexer<'a> {
             };
             let part = number.checked_mul(ms).and_then(|part| sum.checked_add(part));
             sum = part
-                .filter(|sum| *sum <= SPAN_MS_MAX)
+                .filter(|sum| *sum <= TIME_MS_MAX)
                 .ok_or_else(|| error(self.text, start, "duration out of range"))?;
             smallest = ms;
             self.at += name.len();

@@ -3,7 +3,7 @@
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
-use super::{At, Expr, Kind, Node, Parser, REGEXES_MAX, SPAN_MS_MAX, Subquery, TimeModifiers, Token};
+use super::{At, Expr, Kind, Node, Parser, REGEXES_MAX, Subquery, TIME_MS_MAX, TimeModifiers, Token};
 use crate::ast::VectorSelector;
 
 impl Parser<'_> {
@@ -183,7 +183,7 @@ impl Parser<'_> {
 /// Rounds seconds to whole milliseconds. Returns `None` if they are out of range.
 fn milliseconds(seconds: f64) -> Option<i64> {
     let ms = (seconds * 1000.0).round();
-    (ms.abs() <= SPAN_MS_MAX as f64).then_some(ms as i64)
+    (ms.abs() <= TIME_MS_MAX as f64).then_some(ms as i64)
 }
 
 fn shift(expr: &mut Expr) -> Option<&mut TimeModifiers> {

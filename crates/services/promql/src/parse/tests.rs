@@ -157,7 +157,7 @@ fn fuzz_any_text_parses_or_is_refused() {
         "quantile_over_time(0.9, x{a!~\"\"}[1h30m])",
     ]
     .map(|text| text.as_bytes().to_vec());
-    flamelake_testkit::fuzz::run("promql", &corpus, |bytes| {
+    flamelake_testkit::fuzz::fuzz_with_mutations("promql", &corpus, |bytes| {
         if let Ok(query) = parse(&String::from_utf8_lossy(bytes)) {
             let text = query.root.to_string();
             let again = parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));

@@ -6,18 +6,18 @@ use proptest::prelude::*;
 use super::memory::MemorySource;
 use super::script::{run, same};
 use crate::parse::parse;
-use crate::plan::LOOKBACK_MS;
+use crate::plan::DEFAULT_LOOKBACK_MS;
 use crate::query::QueryRequest;
-use crate::values::{Point, Steps};
+use crate::values::{EvaluationTimes, TimedValue};
 
 /// Samples at arbitrary milliseconds within half an hour.
-fn points() -> impl Strategy<Value = Vec<Point>> {
+fn points() -> impl Strategy<Value = Vec<TimedValue>> {
     prop::collection::btree_map(0_i64..1_800_000, -1_000_000_i64..1_000_000_000, 0..40)
         .prop_map(|points| points.into_iter().map(|(at, value)| (at, value as f64)).collect())
 }
 
 fn memory() -> impl Strategy<Value = MemorySource> {
-    let series = |(a, b, points): (u8, u8, Vec<Point>)| {
+    let series = |(a, b, points): (u8, u8, Vec<TimedValue>)| {
         let labels =
             Labels::from_pairs([("a", format!("{a}")), ("b", format!("{b}")), ("profile_type", "t".to_owned())]);
         (labels, points)
@@ -62,9 +62,9 @@ proptest! {
         step in prop::sample::select(vec![1_000_i64, 15_000, 17_001, 60_000, 600_000]),
         instant in any::<bool>(),
     ) {
-        let steps = if instant { Steps::once(start) } else { Steps::new(start, start + length, step) };
+        let steps = if instant { EvaluationTimes::single(start) } else { EvaluationTimes::new(start, start + length, step) };
         let question = |push_down| QueryRequest {
-            query: parse(&query).unwrap(), steps, instant, lookback_ms: LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
+            query: parse(&query).unwrap(), steps, instant, lookback_ms: DEFAULT_LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
         };
         let plain = run(&memory, question(false)).unwrap();
         let pushed = run(&memory, question(true)).unwrap();

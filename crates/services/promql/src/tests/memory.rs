@@ -7,12 +7,12 @@ use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, StatusError, label_name};
 
 use crate::plan::LabelProjection;
-use crate::source::{LoadRequest, SeriesSource};
-use crate::values::{Point, PointLayout, RangeSeries};
+use crate::source::{SampleLoadRequest, SeriesSource};
+use crate::values::{RangeSeries, TimedValue, WindowPointRule};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MemorySource(pub(super) BTreeMap<(String, Labels), Vec<Point>>);
+pub(super) struct MemorySource(pub(super) BTreeMap<(String, Labels), Vec<TimedValue>>);
 
 fn wanted(labels: &Labels, wanted: &LabelProjection) -> Labels {
     match wanted {
@@ -34,7 +34,7 @@ pub(super) fn matches(matchers: &[Matcher], name: &str, labels: &Labels) -> bool
 
 #[async_trait]
 impl SeriesSource for MemorySource {
-    async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
         let mut groups: BTreeMap<(&str, Labels), BTreeMap<i64, f64>> = BTreeMap::new();
         for ((name, labels), points) in
             self.0.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels))
@@ -51,7 +51,7 @@ impl SeriesSource for MemorySource {
                 name: Some(name.into()),
                 labels,
                 points: points.into_iter().collect(),
-                layout: PointLayout::Samples,
+                layout: WindowPointRule::Samples,
             });
         Ok(series.collect())
     }

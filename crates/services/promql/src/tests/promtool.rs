@@ -6,8 +6,8 @@ use std::process::Command;
 use flamelake_testkit::tools;
 
 use super::script::{Case, Expected, Script, read};
-use crate::ast::DisplayDuration;
-use crate::document::PlainFloat;
+use crate::ast::DurationMsDisplay;
+use crate::document::FloatWithoutExponent;
 
 /// Quotes a string for YAML.
 fn text(text: &str) -> String {
@@ -15,7 +15,7 @@ fn text(text: &str) -> String {
 }
 
 fn value(value: f64) -> String {
-    PlainFloat(value).to_string()
+    FloatWithoutExponent(value).to_string()
 }
 
 /// Each step of a case becomes a separate test.
@@ -23,7 +23,7 @@ fn tests(case: &Case) -> String {
     let Expected::Series { series, .. } = &case.expected else { return String::new() };
     let mut out = String::new();
     for (number, at) in case.steps.iter().enumerate() {
-        writeln!(out, "      - expr: {}\n        eval_time: {}", text(&case.query), DisplayDuration(at)).unwrap();
+        writeln!(out, "      - expr: {}\n        eval_time: {}", text(&case.query), DurationMsDisplay(at)).unwrap();
         let samples =
             series.iter().filter_map(|(metric, values)| Some((metric, values.get(number).copied().flatten()?)));
         let mut lines = String::new();
@@ -37,7 +37,7 @@ fn tests(case: &Case) -> String {
 }
 
 fn unit_test(script: &Script) -> String {
-    let mut out = format!("  - interval: {}\n    input_series:\n", DisplayDuration(script.step_ms));
+    let mut out = format!("  - interval: {}\n    input_series:\n", DurationMsDisplay(script.step_ms));
     for (metric, values) in &script.series {
         let values: Vec<String> = values.iter().map(|sample| sample.map_or_else(|| "_".to_owned(), value)).collect();
         writeln!(out, "      - series: {}\n        values: {}", text(metric), text(&values.join(" "))).unwrap();
@@ -51,7 +51,7 @@ fn unit_test(script: &Script) -> String {
 
 #[test]
 fn prometheus_says_the_same() {
-    let Some(promtool) = tools::program("prometheus_says_the_same", "promtool", &["--version"]) else { return };
+    let Some(promtool) = tools::find_program("prometheus_says_the_same", "promtool", &["--version"]) else { return };
     let folder = tempfile::tempdir().unwrap();
     let texts = [
         include_str!("selectors.txt"),

@@ -15,16 +15,16 @@ use flamelake_model::{Labels, StatusError, label_name};
 
 use super::memory::MemorySource;
 use crate::document::QueryResult;
-use crate::parse::{parse, parse_duration};
-use crate::plan::LOOKBACK_MS;
+use crate::parse::{parse, parse_duration_ms};
+use crate::plan::DEFAULT_LOOKBACK_MS;
 use crate::query::{QueryRequest, execute};
-use crate::values::{Series, Steps};
+use crate::values::{EvaluationTimes, Series};
 
 /// One `eval` or `fail` command with its expected result.
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) line: usize,
-    pub(super) steps: Steps,
+    pub(super) steps: EvaluationTimes,
     pub(super) instant: bool,
     pub(super) query: String,
     pub(super) expected: Expected,
@@ -69,7 +69,7 @@ pub(super) fn read(text: &str) -> Vec<Script> {
             [] => {}
             [first, ..] if first.starts_with('#') => {}
             ["load", step] => {
-                scripts.push(Script { step_ms: parse_duration(step).expect("a step"), ..Script::default() });
+                scripts.push(Script { step_ms: parse_duration_ms(step).expect("a step"), ..Script::default() });
             }
             ["eval" | "fail", ..] => scripts.last_mut().expect("a load").cases.push(case(number + 1, line)),
             _ => row(scripts.last_mut().expect("a load"), line.trim()),
@@ -79,7 +79,7 @@ pub(super) fn read(text: &str) -> Vec<Script> {
 }
 
 pub(super) fn moment(text: &str) -> i64 {
-    if text == "0" { 0 } else { parse_duration(text).expect("a moment") }
+    if text == "0" { 0 } else { parse_duration_ms(text).expect("a moment") }
 }
 
 fn case(line: usize, text: &str) -> Case {
@@ -92,10 +92,10 @@ fn case(line: usize, text: &str) -> Case {
     let instant = word() == "instant";
     let steps = if instant {
         word();
-        Steps::once(moment(word()))
+        EvaluationTimes::single(moment(word()))
     } else {
         let [_, start, _, end, _, step] = std::array::from_fn(|_| word());
-        Steps::new(moment(start), moment(end), moment(step))
+        EvaluationTimes::new(moment(start), moment(end), moment(step))
     };
     let query = words.collect::<Vec<_>>().join(" ");
     let series = Expected::Series { ordered, series: Vec::new() };
@@ -164,7 +164,7 @@ fn question(case: &Case, push_down: bool) -> Result<QueryRequest, StatusError> {
         query: parse(&case.query)?,
         steps: case.steps,
         instant: case.instant,
-        lookback_ms: LOOKBACK_MS,
+        lookback_ms: DEFAULT_LOOKBACK_MS,
         samples_max: 100_000,
         range_ms_max: 0,
         push_down,

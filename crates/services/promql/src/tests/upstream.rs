@@ -14,9 +14,9 @@ use self::format::{Case, Command, Expected, Rows, Value};
 use super::memory::{MemorySource, matches};
 use crate::document::QueryResult;
 use crate::parse::parse;
-use crate::plan::LOOKBACK_MS;
+use crate::plan::DEFAULT_LOOKBACK_MS;
 use crate::query::{QueryRequest, execute};
-use crate::source::{LoadRequest, SeriesSource};
+use crate::source::{SampleLoadRequest, SeriesSource};
 use crate::values::RangeSeries;
 
 /// Why a result differs from Prometheus on purpose.
@@ -65,7 +65,7 @@ impl Store {
 
 #[async_trait]
 impl SeriesSource for Store {
-    async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
         let touched = self.special.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels));
         self.seen.lock().extend(touched.map(|(_, reason)| *reason));
         self.numbers.load(load).await
@@ -98,7 +98,7 @@ fn rows(case: &Case, answer: QueryResult) -> Rows {
 fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let Case { steps, instant, .. } = *case;
     let query = parse(&case.query)?;
-    let lookback_ms = LOOKBACK_MS;
+    let lookback_ms = DEFAULT_LOOKBACK_MS;
     let samples_max = 1_000_000;
     // Push-down is off, because it is exact only for whole numbers below 2^53, and these files add 1 to 1e100. The module `laws` tests
     // push-down.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::EmptyRangeQuery;
 use flamelake_model::TenantId;
-use flamelake_model::recording_rule::is_static_id;
+use flamelake_model::recording_rule::is_configured_rule_id;
 
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;
@@ -34,7 +34,8 @@ impl Silence {
     /// Starts tracking a tenant without profiles. Its last time window was empty and ended at `end_ms`, and `outcomes` are the results of
     /// its rules.
     pub(super) fn since(end_ms: i64, outcomes: &[RuleOutcome]) -> Self {
-        let static_ids = outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_static_id(id)).collect();
+        let static_ids =
+            outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_configured_rule_id(id)).collect();
         Self { confirmed_ms: end_ms, presumed_ms: end_ms, rules: outcomes.len() as u64, static_ids }
     }
 }

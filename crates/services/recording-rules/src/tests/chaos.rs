@@ -1,7 +1,7 @@
 //! A randomised test with several processes that can crash at any moment, and a bucket and receiver that lose responses.
 
 use super::*;
-use flamelake_object_storage::faulty::{Fault, Operation};
+use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 
 const PROCESSES: usize = 3;
@@ -28,9 +28,10 @@ async fn run_scenario(rng: &mut impl rand::Rng) {
             }
             1 => {
                 let operation =
-                    [Operation::Create, Operation::Get, Operation::List, Operation::Delete][rng.random_range(0..4)];
-                let fault = if rng.random_bool(0.5) { Fault::LoseAnswer } else { Fault::Fail };
-                world.faults.next(operation, rng.random_range(1..4), fault);
+                    [StorageOperation::Create, StorageOperation::Get, StorageOperation::List, StorageOperation::Delete]
+                        [rng.random_range(0..4)];
+                let fault = if rng.random_bool(0.5) { StorageFault::LoseAnswer } else { StorageFault::Fail };
+                world.faults.inject_next(operation, rng.random_range(1..4), fault);
             }
             2 => {
                 let answer = if rng.random_bool(0.5) { Answer::Fail } else { Answer::TakeAndFail };

@@ -63,8 +63,12 @@ async fn profiles_that_only_the_newest_catalog_shows_are_not_lost() {
 #[tokio::test]
 async fn a_rule_of_the_configuration_is_stored_once_and_so_catches_up_after_downtime() {
     let mut world = silent_world();
-    let spec = RuleSpec { metric_name: "m".to_owned(), matchers: rule("m", "some").matchers, ..RuleSpec::default() };
-    world.limits.recording_rules = StaticRules::new([spec]).unwrap();
+    let spec = RecordingRuleSpec {
+        metric_name: "m".to_owned(),
+        matchers: rule("m", "some").matchers,
+        ..RecordingRuleSpec::default()
+    };
+    world.limits.recording_rules = ConfiguredRecordingRules::new([spec]).unwrap();
     world.bucket.put("tenants/a/catalog/x", Bytes::new()).await.unwrap();
     let start = world.now_ms();
     let (task, stop) = run(&world.rules());

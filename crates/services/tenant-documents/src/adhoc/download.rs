@@ -11,7 +11,7 @@ use super::{AdHocProfiles, WHAT};
 
 impl AdHocProfiles {
     /// The download route on the public port.
-    pub fn http(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
         Router::new().route("/api/v1/files/{id}", get(file)).with_state((self.clone(), tenancy))
     }
 }
@@ -22,7 +22,7 @@ async fn file(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let (_, file) = profiles.store.get(tenants.exactly_one(WHAT)?, &id).await?;
+    let (_, file) = profiles.store.get(tenants.single_for_read(WHAT)?, &id).await?;
     // An uploaded file can contain anything, so a browser must never render it as a page of this server.
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),

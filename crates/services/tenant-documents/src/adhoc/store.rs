@@ -88,7 +88,7 @@ impl Store {
         let stored = StoredFile::parse(id).ok_or_else(missing)?;
         match self.bucket.get(&format!("{}{id}", folder(tenant))).await {
             Ok(file) => {
-                RequestMemory::current().take(file.len())?;
+                RequestMemory::current().reserve_bytes(file.len())?;
                 Ok((stored, file))
             }
             Err(StorageError::NotFound { .. }) => Err(missing()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use flamelake_config::Limits;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, decode};
+use flamelake_formats::{AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, decode};
 use flamelake_model::ErrorCode;
 use flamelake_rpc::Tenancy;
 use flamelake_testkit::{FakeClock, ProfileBuilder};
@@ -18,7 +18,7 @@ use super::*;
 fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let limits = DecodeLimits::with_size_limit(1 << 30);
     let app = AppName::parse("adhoc").unwrap();
-    let source = RequestParams {
+    let source = IngestQueryParams {
         app,
         from_ns: 1,
         until_ns: 2,
@@ -52,7 +52,7 @@ impl World {
             b"{\"" => flame_graph(file),
             _ => Ok(vec![AdHocPprof { is_estimated: false, name: "process_cpu".to_owned(), pprof: file.clone() }]),
         };
-        let profiles = AdHocProfiles::new(Bucket::in_memory(), clock.shared(), limits, Arc::new(formats));
+        let profiles = AdHocProfiles::new(Bucket::in_memory(), clock.to_shared_clock(), limits, Arc::new(formats));
         Self { profiles, clock, tenant: TenantId::parse("a").unwrap() }
     }
 
@@ -72,7 +72,7 @@ impl World {
 }
 
 fn cpu(folded: &str) -> Vec<u8> {
-    ProfileBuilder::cpu().time_ns(5).folded(folded).gzip()
+    ProfileBuilder::cpu().time_ns(5).folded_stacks(folded).gzip()
 }
 
 fn names(document: &str) -> Vec<String> {
@@ -173,7 +173,8 @@ async fn files_can_be_had_as_they_were_sent_by_their_own_tenant() {
     let id = world.upload("page.html", page).await.unwrap().id;
     let get = async |tenant: &str, id: &str| {
         let request = Request::get(format!("/api/v1/files/{id}")).header("X-Scope-OrgID", tenant);
-        let answer = world.profiles.http(Tenancy::Multi).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+        let answer =
+            world.profiles.http_routes(Tenancy::Multi).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         let (head, body) = answer.into_parts();
         (head, axum::body::to_bytes(body, usize::MAX).await.unwrap())
     };

@@ -5,8 +5,8 @@ use std::time::Duration;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, ProfileType, StatusError};
-use flamelake_pprof::frame::{Frame, ValueType};
-use flamelake_pprof::{Decoder, ProfileLimits};
+use flamelake_pprof::frame::{ProfileFrame, ValueType};
+use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_rpc::RequestMemory;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolSource as _, SymbolTable};
@@ -44,7 +44,7 @@ pub(super) fn build(
     clock: &SharedClock,
 ) -> Result<Vec<TypeTree>, StatusError> {
     let mut out: Vec<TypeTree> = Vec::new();
-    let mut decoder = Decoder::new();
+    let mut decoder = ProfileDecoder::new();
     let deadline = clock.monotonic() + FILTER_TIME_MAX;
     let limits = ProfileLimits {
         max_profile_size_bytes: FILE_BYTES_MAX,
@@ -59,7 +59,7 @@ pub(super) fn build(
     let is_estimated = profiles.iter().any(|profile| profile.is_estimated);
     for AdHocPprof { name, pprof, .. } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
-        let frames = decoder.frames(&pprof, &labels, &limits, ProfileId([0; 16]));
+        let frames = decoder.decode_to_profile_frames(&pprof, &labels, &limits, ProfileId([0; 16]));
         for mut frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
             place_anonymous_functions(&mut frame);
             let names = Names::of(&frame, filter, &|| clock.monotonic() > deadline)?;
@@ -79,7 +79,7 @@ pub(super) fn build(
 }
 
 /// Appends the file and the start line to the name of each anonymous function, so that different functions are not merged.
-fn place_anonymous_functions(frame: &mut Frame) {
+fn place_anonymous_functions(frame: &mut ProfileFrame) {
     for function in &mut frame.functions {
         let name = frame.strings.get(function.name);
         let file = frame.strings.get(function.filename).rsplit(['/', '\\']).next().unwrap_or_default();
@@ -90,7 +90,7 @@ fn place_anonymous_functions(frame: &mut Frame) {
     }
 }
 
-fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Result<(), StatusError> {
+fn add(out: &mut Vec<TypeTree>, name: &str, frame: &ProfileFrame, names: &Names) -> Result<(), StatusError> {
     let memory = RequestMemory::current();
     let pair = |of: ValueType| (frame.strings.get(of.kind).to_owned(), frame.strings.get(of.unit).to_owned());
     let columns = frame.sample_types.len();
@@ -112,7 +112,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
                 // Reserve memory in advance, assuming that every frame of the stack adds a node.
                 if let Some(more) = (tree.len() + path.len()).checked_sub(charged).filter(|more| *more > 0) {
                     let more = more.max(NODES_CHARGED);
-                    memory.take(more * NODE_BYTES)?;
+                    memory.reserve_bytes(more * NODE_BYTES)?;
                     charged += more;
                 }
                 tree.add(path.iter().copied(), value);
@@ -129,16 +129,16 @@ struct Names {
 }
 
 impl Names {
-    fn of(frame: &Frame, filter: &StackFilter, is_late: &dyn Fn() -> bool) -> Result<Self, StatusError> {
+    fn of(frame: &ProfileFrame, filter: &StackFilter, is_late: &dyn Fn() -> bool) -> Result<Self, StatusError> {
         let memory = RequestMemory::current();
         let mut table = SymbolTable::new();
         let mut stack_ids = Vec::new();
-        let bytes = count_nodes(frame) * (NODE_BYTES + LocationMatcher::STACK_BYTES);
-        memory.take(bytes)?;
-        table.intern(frame, &mut stack_ids);
+        let bytes = count_nodes(frame) * (NODE_BYTES + LocationMatcher::WORKING_BYTES_PER_STACK);
+        memory.reserve_bytes(bytes)?;
+        table.intern_frame(frame, &mut stack_ids);
         let snapshot = table.snapshot();
         let mut matcher = LocationMatcher::new(&snapshot, filter, "");
-        while matcher.advance() {
+        while matcher.match_next_batch() {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
                     "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"
@@ -165,7 +165,7 @@ impl Names {
 
 /// Counts the nodes of the tree of all stacks without building it. After sorting, each stack shares its longest prefix with the previous
 /// stack.
-fn count_nodes(frame: &Frame) -> usize {
+fn count_nodes(frame: &ProfileFrame) -> usize {
     let mut stacks: Vec<&[u32]> =
         (0..frame.stack_ends.len() as u32).map(|stack| frame.stack(stack)).chain([&[][..]]).collect();
     stacks.sort_unstable_by(|one, other| one.iter().rev().cmp(other.iter().rev()));

@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flamelake_api::querier::v1;
-use flamelake_model::{Answer, ErrorCode, StatusError, TenantId};
+use flamelake_model::{AnswerWithExclusions, ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, ObjectEntry, StorageError};
 use flamelake_runtime::clock::SharedClock;
 use prost::Message as _;
@@ -40,7 +40,7 @@ impl fmt::Display for Id {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Outcome {
     /// The query returned an answer.
-    Success(Box<Answer<v1::SelectMergeStacktracesResponse>>),
+    Success(Box<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>>),
     /// The query failed.
     Failure { error: String },
 }
@@ -135,7 +135,7 @@ impl Store {
     pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Outcome) -> Result<(), StatusError> {
         let (head, body) = match ended {
             Outcome::Success(answer) => {
-                let Answer { value, excluded } = *answer;
+                let AnswerWithExclusions { value, excluded } = *answer;
                 let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), excluded };
                 (head, flamelake_rpc::large_answers::run_blocking(move || value.encode_to_vec()).await?)
             }
@@ -154,7 +154,7 @@ impl Store {
     pub(super) async fn outcome(&self, tenant: &TenantId, id: &Id) -> Result<Option<Outcome>, StatusError> {
         let key = key(tenant, id, END);
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
-        flamelake_rpc::large_answers::run(bytes.len(), move || parse_end(&key, &bytes)).await?.map(Some)
+        flamelake_rpc::large_answers::run_inline_if_small(bytes.len(), move || parse_end(&key, &bytes)).await?.map(Some)
     }
 
     /// Lists a tenant's queries, oldest first.
@@ -207,7 +207,7 @@ fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
         return Ok(Outcome::Failure { error: head.error });
     }
     let value = v1::SelectMergeStacktracesResponse::decode(&bytes[at + 1..]).map_err(|error| damaged(key, &error))?;
-    Ok(Outcome::Success(Box::new(Answer { value, excluded: head.excluded })))
+    Ok(Outcome::Success(Box::new(AnswerWithExclusions { value, excluded: head.excluded })))
 }
 
 /// Returns the id in an object name, and whether it is an `.end` object.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_config::Limits;
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::FakeClock;
@@ -16,12 +16,12 @@ use super::*;
 struct GatedQuerier(Semaphore);
 
 #[async_trait]
-impl MergeStacktraces for GatedQuerier {
+impl StacktraceMerger for GatedQuerier {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
         assert_eq!(request.r#async, None, "it is to be answered at once");
         if request.label_selector == "{x=" {
             return Err(StatusError::invalid_argument("no selector"));
@@ -33,7 +33,7 @@ impl MergeStacktraces for GatedQuerier {
         let names = tenants.iter().map(ToString::to_string).chain([request.label_selector]).collect();
         let flamegraph = Some(v1::FlameGraph { names, total: 3, ..v1::FlameGraph::default() });
         let value = v1::SelectMergeStacktracesResponse { flamegraph, ..v1::SelectMergeStacktracesResponse::default() };
-        Ok(Answer { value, excluded: vec!["block X: cut".to_owned()] })
+        Ok(AnswerWithExclusions { value, excluded: vec!["block X: cut".to_owned()] })
     }
 }
 
@@ -42,7 +42,7 @@ struct World {
     querier: Arc<GatedQuerier>,
     clock: FakeClock,
     bucket: Bucket,
-    faults: Faults,
+    faults: StorageFaults,
 }
 
 impl World {
@@ -52,9 +52,9 @@ impl World {
 
     /// Limits the number of concurrent queries per tenant and the size of a result.
     fn with(concurrency: usize, result_bytes_max: ByteSize) -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
         // Start at the real time, because the in-memory store uses the system clock.
         let now = SystemClock::shared().unix_nanos();
         let clock = FakeClock::at_unix_nanos(now);
@@ -73,11 +73,11 @@ impl World {
     ) -> AsyncQueries {
         let limits = Limits { max_async_query_concurrency: concurrency, ..Limits::default() };
         AsyncQueries::new(AsyncQueriesDeps {
-            querier: Arc::clone(querier) as Arc<dyn MergeStacktraces>,
+            querier: Arc::clone(querier) as Arc<dyn StacktraceMerger>,
             bucket: bucket.clone(),
             limits: Arc::new(Arc::new(limits)),
             result_bytes_max,
-            clock: clock.shared(),
+            clock: clock.to_shared_clock(),
             registry: Registry::new(),
         })
     }
@@ -98,14 +98,18 @@ impl World {
         tenant: &str,
         selector: &str,
         id: &str,
-    ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
         let tenant = TenantId::parse(tenant).unwrap();
         let wanted = v1::AsyncQueryRequest { request_id: id.to_owned(), r#type: v1::AsyncQueryType::Force as i32 };
         let request = v1::SelectMergeStacktracesRequest { r#async: Some(wanted), ..request(selector) };
         self.queries.merge_stacktraces(&[tenant], request).await
     }
 
-    async fn poll(&self, tenant: &str, id: &str) -> (v1::AsyncQueryStatus, Answer<v1::SelectMergeStacktracesResponse>) {
+    async fn poll(
+        &self,
+        tenant: &str,
+        id: &str,
+    ) -> (v1::AsyncQueryStatus, AnswerWithExclusions<v1::SelectMergeStacktracesResponse>) {
         let answer = self.send(tenant, "not looked at", id).await.unwrap();
         let state = answer.value.r#async.clone().unwrap();
         assert_eq!(state.request_id, id);
@@ -192,7 +196,8 @@ async fn a_tenant_runs_so_many_over_all_queriers() {
 #[tokio::test]
 async fn a_query_that_fails_says_why() {
     let world = World::new();
-    let id_of = |answer: Answer<v1::SelectMergeStacktracesResponse>| answer.value.r#async.unwrap().request_id;
+    let id_of =
+        |answer: AnswerWithExclusions<v1::SelectMergeStacktracesResponse>| answer.value.r#async.unwrap().request_id;
     let broken = id_of(world.send("a", "{x=\"broken\"}", "").await.unwrap());
     world.release().await;
     assert_eq!(world.error("a", &broken).await, "internal: broken");
@@ -213,19 +218,19 @@ async fn a_query_runs_as_long_as_its_querier_says_so() {
     let world = World::new();
     let id = world.submit("a").await.unwrap();
     for _ in 0..12 {
-        world.clock.until_sleepers(1).await;
+        world.clock.wait_for_pending_sleeps(1).await;
         world.clock.advance(HEARTBEAT_EVERY);
     }
-    world.clock.until_sleepers(1).await;
+    world.clock.wait_for_pending_sleeps(1).await;
     assert_eq!(world.poll("a", &id).await.0, v1::AsyncQueryStatus::InProgress);
 
     // From now on, its heartbeats fail.
-    world.faults.plan(Operation::Put, ".run", 0, 1_000, Fault::Fail);
+    world.faults.inject_for_keys(StorageOperation::Put, ".run", 0, 1_000, StorageFault::Fail);
     for _ in 0..7 {
-        world.clock.until_sleepers(1).await;
+        world.clock.wait_for_pending_sleeps(1).await;
         world.clock.advance(HEARTBEAT_EVERY);
     }
-    world.clock.until_sleepers(1).await;
+    world.clock.wait_for_pending_sleeps(1).await;
     assert_eq!(world.error("a", &id).await, GONE);
     world.release().await;
     assert_eq!(world.error("a", &id).await, GONE, "what was told once stays so");

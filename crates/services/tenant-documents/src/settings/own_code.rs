@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::OwnCodeCorrections;
-use flamelake_model::stack_filter::{OWN_CODE_SETTING, StackFilter};
+use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use parking_lot::Mutex;
 
-use super::Settings;
+use super::TenantSettingsService;
 
 /// How long the settings are cached. A change through another process takes effect after at most this time.
 const KEPT_FOR: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ type Corrections = Arc<BTreeMap<String, StackFilter>>;
 pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Corrections)>>>;
 
 #[async_trait]
-impl OwnCodeCorrections for Settings {
+impl OwnCodeCorrections for TenantSettingsService {
     async fn corrections(&self, tenant: &TenantId) -> Result<Corrections, StatusError> {
         let now = self.clock.monotonic();
         let life = self.lives.current(tenant);
@@ -31,7 +31,10 @@ impl OwnCodeCorrections for Settings {
         }
         // Skip invalid values, which earlier releases accepted without validation.
         let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
-            Some((name.strip_prefix(OWN_CODE_SETTING)?.to_owned(), StackFilter::parse_correction(&stored.value).ok()?))
+            Some((
+                name.strip_prefix(OWN_CODE_SETTING_PREFIX)?.to_owned(),
+                StackFilter::parse_code_origin_overrides(&stored.value).ok()?,
+            ))
         });
         let found = Arc::new(parsed.collect());
         let mut recent = self.corrections.lock();

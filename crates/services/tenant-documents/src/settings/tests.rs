@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
 
 use super::*;
 
-fn service() -> (Settings, Faults) {
-    let faults = Faults::default();
+fn service() -> (TenantSettingsService, StorageFaults) {
+    let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-    (Settings::new(bucket, SystemClock::shared(), flamelake_model::TenantLives::default()), faults)
+    let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+    (TenantSettingsService::new(bucket, SystemClock::shared(), flamelake_model::TenantLives::default()), faults)
 }
 
 fn tenant(name: &str) -> TenantId {
@@ -25,7 +25,7 @@ fn set(name: &str, value: &str, modified_at: i64) -> v1::SetSettingsRequest {
     v1::SetSettingsRequest { setting: Some(setting) }
 }
 
-async fn shown(settings: &Settings, of: &TenantId) -> Vec<(String, String)> {
+async fn shown(settings: &TenantSettingsService, of: &TenantId) -> Vec<(String, String)> {
     settings.get(of).await.unwrap().settings.into_iter().map(|setting| (setting.name, setting.value)).collect()
 }
 
@@ -82,7 +82,7 @@ async fn everything_has_a_bound() {
 async fn changes_at_the_same_time_and_lost_answers_lose_nothing() {
     let (settings, faults) = service();
     let a = tenant("a");
-    faults.plan(Operation::Create, "", 3, 2, Fault::LoseAnswer);
+    faults.inject_for_keys(StorageOperation::Create, "", 3, 2, StorageFault::LoseAnswer);
     let changes = (0..8).map(|number| {
         let settings = settings.clone();
         let a = a.clone();

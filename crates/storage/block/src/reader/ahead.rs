@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::rows::{ProfileRow, SampleColumns};
-use flamelake_runtime::{boxed, pause};
+use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;
 
@@ -18,7 +18,7 @@ use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
-use crate::sums::UsableSums;
+use crate::sums::UsablePrecomputedSums;
 use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
 /// Describes which data a query reads from each partition. The series are always read.
@@ -31,15 +31,15 @@ pub struct ReadRequirements {
     /// Whether the query reads the names and files of functions, with [`BlockReader::functions`].
     pub functions: bool,
     /// How the query reads samples, if it does.
-    pub samples: Option<SampleNeeds>,
+    pub samples: Option<SampleReadMode>,
     /// The precomputed sums that the query can read instead of profiles and samples, in partitions that have them.
-    pub sums: Option<UsableSums>,
+    pub sums: Option<UsablePrecomputedSums>,
 }
 
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleNeeds {
-    /// The query needs only the sum per stack. It calls [`BlockReader::summed`], which can use precomputed sums (rollups).
+pub enum SampleReadMode {
+    /// The query needs only the sum per stack. It calls [`BlockReader::read_summed_samples`], which can use precomputed sums (rollups).
     Summed,
     /// The query needs the samples of each profile. It calls [`BlockReader::samples`] with these columns.
     Each(SampleColumns),
@@ -58,7 +58,7 @@ const PROFILE_BYTES: u64 = 32;
 #[derive(Debug, Default)]
 #[must_use]
 #[expect(dead_code, reason = "holding them is their use")]
-pub struct ReadAhead {
+pub struct ReadAheadGuard {
     bytes: Vec<Arc<Prefetch>>,
     windows: Vec<Arc<Windows>>,
 }
@@ -74,7 +74,7 @@ pub(super) struct TableRows {
 impl ReadRequirements {
     /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
-        matches!(self.samples, Some(SampleNeeds::Each(columns)) if columns != SampleColumns::default())
+        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != SampleColumns::default())
     }
 
     /// Returns the columns that the query reads of a table. The list is empty if it does not read the table.
@@ -82,7 +82,7 @@ impl ReadRequirements {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetail::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
-        let is_by_service = matches!(self.sums, Some(UsableSums::Stacks(_)));
+        let is_by_service = matches!(self.sums, Some(UsablePrecomputedSums::Stacks(_)));
         let mut columns = match table {
             Table::Pushes => if_so(self.sums.is_some() && !is_by_service, &PUSH_COLUMNS),
             Table::ServiceRollups => if_so(is_by_service, &ROLLUP_COLUMNS),
@@ -93,8 +93,8 @@ impl ReadRequirements {
             Table::FunctionStacks => if_so(has_symbols, &["up", "function"]),
             Table::Functions => if_so(has_symbols || self.functions, &["name"]),
             Table::Frames => if_so(has_locations, &FRAME_COLUMNS),
-            Table::Rollups => if_so(self.samples == Some(SampleNeeds::Summed), &ROLLUP_COLUMNS),
-            Table::RollupSamples => if_so(self.samples == Some(SampleNeeds::Summed), &["stack", "value"]),
+            Table::Rollups => if_so(self.samples == Some(SampleReadMode::Summed), &ROLLUP_COLUMNS),
+            Table::RollupSamples => if_so(self.samples == Some(SampleReadMode::Summed), &["stack", "value"]),
             Table::Samples => if_so(self.samples.is_some(), &["stack", "value"]),
         };
         match table {
@@ -135,7 +135,7 @@ impl BlockReader {
     pub fn estimate_read_ahead_bytes(&self, part: u16, needs: ReadRequirements) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
-            let has_sums = *table == Table::Samples && needs.samples == Some(SampleNeeds::Summed);
+            let has_sums = *table == Table::Samples && needs.samples == Some(SampleReadMode::Summed);
             if needs.columns(*table).is_empty()
                 || (has_sums && self.has_rollups(part)?)
                 || self.is_cached(part, *table, needs)?
@@ -152,15 +152,15 @@ impl BlockReader {
 
     /// Prefetches the rows of the partitions `parts`, which must be ascending, from all needed tables at once. It fetches only rows that
     /// can be located from `block.json` alone. The samples of a time range can be located only afterwards: see
-    /// [`plan_samples`](Self::plan_samples).
+    /// [`plan_sample_fetch`](Self::plan_sample_fetch).
     #[boxed]
-    pub async fn read_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
+    pub async fn read_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
 
     /// Whether the index of these partitions is cached: the lists of series, profiles and precomputed sums that locate samples by series
-    /// and time. If so, [`read_ahead`](Self::read_ahead) fetches no samples, and [`plan_samples`](Self::plan_samples) selects them.
-    pub fn has_index(&self, parts: &[u16]) -> bool {
+    /// and time. If so, [`read_ahead`](Self::read_ahead) fetches no samples, and [`plan_sample_fetch`](Self::plan_sample_fetch) selects them.
+    pub fn is_index_cached(&self, parts: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
             self.kept(*part).is_ok_and(|kept| {
@@ -175,10 +175,10 @@ impl BlockReader {
     fn table_rows(&self, parts: &[u16], needs: ReadRequirements) -> Result<Vec<TableRows>, ReadError> {
         let mut room = self.sample_room();
         let mut wanted = Vec::new();
-        let has_index = self.has_index(parts);
+        let has_index = self.is_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
-            // If the lists of series and profiles are cached, fetch no samples here. `plan_samples` can then select exactly the rows that
+            // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows that
             // are missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
@@ -207,7 +207,7 @@ impl BlockReader {
     }
 
     /// Estimates the memory that [`load_index`](Self::load_index) will use.
-    pub fn index_bytes(&self) -> usize {
+    pub fn estimate_index_bytes(&self) -> usize {
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         let of = |partition: &PartitionMeta| {
             let profiles = count(partition.profiles).saturating_mul(size_of::<ProfileRow>());
@@ -225,7 +225,7 @@ impl BlockReader {
             let _ahead = self.read_ahead(run, needs).await?;
             for part in run {
                 self.index(*part).await?;
-                pause().await;
+                yield_to_other_tasks().await;
             }
         }
         Ok(())
@@ -234,7 +234,7 @@ impl BlockReader {
     /// Prefetches the index (the lists of series, profiles and precomputed sums) for a query whose labels decide which partitions and
     /// samples it needs. If there are very many profiles, only the series are fetched, because they narrow down which profiles are needed.
     #[boxed]
-    pub async fn read_index_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
+    pub async fn read_index_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
         let index = ReadRequirements { symbols: None, functions: false, ..needs };
         // Skip partitions whose series are cached: the series already show which profiles are worth fetching.
         let is_unknown = |part: &u16| self.kept(*part).is_ok_and(|kept| kept.series.get().is_none());
@@ -261,10 +261,10 @@ impl BlockReader {
         Ok(try_join_all(sizes).await?.into_iter().fold(0, u64::saturating_add))
     }
 
-    pub(super) async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<ReadAhead, ReadError> {
+    pub(super) async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<ReadAheadGuard, ReadError> {
         let fetched = try_join_all(wanted.iter().map(|rows| self.fetch_table_ahead(rows))).await?;
         let (bytes, windows): (Vec<_>, Vec<_>) = fetched.into_iter().unzip();
-        Ok(ReadAhead { bytes: bytes.into_iter().flatten().collect(), windows })
+        Ok(ReadAheadGuard { bytes: bytes.into_iter().flatten().collect(), windows })
     }
 
     async fn fetch_table_ahead(&self, wanted: &TableRows) -> Result<(Vec<Arc<Prefetch>>, Arc<Windows>), ReadError> {
@@ -328,7 +328,7 @@ impl BlockReader {
     ) -> Result<bool, ReadError> {
         let by_time = match table {
             Table::Samples => {
-                needs.has_ids() || (needs.samples == Some(SampleNeeds::Summed) && self.has_rollups(part)?)
+                needs.has_ids() || (needs.samples == Some(SampleReadMode::Summed) && self.has_rollups(part)?)
             }
             Table::RollupSamples => !Self::may_cache_sums(&self.rows(part, table)?),
             Table::ServiceSamples => true,

@@ -215,7 +215,9 @@ fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
                 return Err(columns.damaged("label names or values are not strings"));
             };
             let pairs = names.iter().zip(values.iter());
-            out.push(texts.labels(pairs.map(|(name, value)| (name.unwrap_or_default(), value.unwrap_or_default()))));
+            out.push(
+                texts.intern_labels(pairs.map(|(name, value)| (name.unwrap_or_default(), value.unwrap_or_default()))),
+            );
         }
     }
     Ok(out)

@@ -6,7 +6,7 @@ use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
 
 use super::ReadError;
 use super::index::PartitionIndex;
@@ -210,7 +210,7 @@ pub(super) async fn emit_cached(
     for piece in wanted {
         since_pause += kept.emit_piece(first, piece, sink);
         if since_pause >= STEPS_BETWEEN_PAUSES {
-            pause().await;
+            yield_to_other_tasks().await;
             since_pause = 0;
         }
     }

@@ -8,18 +8,18 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::SampleColumns;
 use flamelake_runtime::boxed;
 
-use super::ahead::{ReadAhead, ReadRequirements, SampleNeeds, TableRows, push, try_reserve};
+use super::ahead::{ReadAheadGuard, ReadRequirements, SampleReadMode, TableRows, push, try_reserve};
 use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
-use crate::sums::TimeCells;
+use crate::sums::QueryTimeCells;
 use crate::table::Table;
 
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
-pub struct SamplePlan {
+pub struct SampleFetchPlan {
     columns: SampleColumns,
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
@@ -40,7 +40,7 @@ struct MissingRows {
     of_service: Vec<Range<u64>>,
 }
 
-impl SamplePlan {
+impl SampleFetchPlan {
     /// Looks up profiles in the cache. Protects the cached ones from eviction, and returns the sample rows of the others.
     fn missing(&mut self, reader: &BlockReader, origin: PieceOrigin, pieces: &[Piece<'_>]) -> Vec<Range<u64>> {
         let lookup = reader.pieces.look_up(origin, pieces);
@@ -53,7 +53,7 @@ impl SamplePlan {
     /// Returns as many of the first partitions in `parts` as can have their samples fetched within `bytes_max`, but at least one. `parts`
     /// must be ascending.
     #[boxed]
-    pub async fn prefix_that_fits<'p>(
+    pub async fn leading_partitions_that_fit<'p>(
         &self,
         reader: &BlockReader,
         parts: &'p [u16],
@@ -75,7 +75,7 @@ impl SamplePlan {
 
     /// Fetches the uncached samples of the partitions `parts`, which must be ascending.
     #[boxed]
-    pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAhead, ReadError> {
+    pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAheadGuard, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
     }
 
@@ -111,7 +111,7 @@ impl SamplePlan {
 
 impl BlockReader {
     /// Whether a query needs samples of these partitions that are not cached.
-    pub fn lacks_samples(&self, parts: &[u16], needs: SampleNeeds) -> Result<bool, ReadError> {
+    pub fn needs_uncached_samples(&self, parts: &[u16], needs: SampleReadMode) -> Result<bool, ReadError> {
         let needs = ReadRequirements { samples: Some(needs), ..ReadRequirements::default() };
         for &part in parts {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();
@@ -125,18 +125,18 @@ impl BlockReader {
     /// Determines which samples of the wanted series within `[from, to]` are not cached, and makes room to cache them.
     /// `wanted` lists partitions in ascending order, each with its series.
     #[boxed]
-    pub async fn plan_samples(
+    pub async fn plan_sample_fetch(
         &self,
         wanted: &[(u16, &[u32])],
         from: TimestampNs,
         to: TimestampNs,
-        needs: SampleNeeds,
-    ) -> Result<SamplePlan, ReadError> {
+        needs: SampleReadMode,
+    ) -> Result<SampleFetchPlan, ReadError> {
         let columns = match needs {
-            SampleNeeds::Each(columns) => columns,
-            SampleNeeds::Summed => SampleColumns::default(),
+            SampleReadMode::Each(columns) => columns,
+            SampleReadMode::Summed => SampleColumns::default(),
         };
-        let mut plan = SamplePlan { columns, room: self.sample_room(), ..SamplePlan::default() };
+        let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
         for (part, series) in wanted {
             let missing = self.missing_rows(*part, series, from, to, needs, &mut plan).await?;
             if !missing.samples.is_empty() || !missing.sums.is_empty() {
@@ -147,18 +147,22 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Like [`plan_samples`](Self::plan_samples), for a query that reads precomputed sums of whole services with
-    /// [`summed_service`](Self::summed_service), once per time interval in `cells`. Individual series are planned only for the times that
+    /// Like [`plan_sample_fetch`](Self::plan_sample_fetch), for a query that reads precomputed sums of whole services with
+    /// [`read_service_rollups`](Self::read_service_rollups), once per time interval in `cells`. Individual series are planned only for the times that
     /// these sums do not cover.
     #[boxed]
-    pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: TimeCells) -> Result<SamplePlan, ReadError> {
-        let mut plan = SamplePlan { room: self.sample_room(), ..SamplePlan::default() };
+    pub async fn plan_service_rollup_fetch(
+        &self,
+        wanted: &[(u16, &[u32])],
+        cells: QueryTimeCells,
+    ) -> Result<SampleFetchPlan, ReadError> {
+        let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
         for &(part, series) in wanted.iter().filter(|(_, series)| !series.is_empty()) {
             let mut missing = MissingRows { part, ..MissingRows::default() };
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in cells.cells_in(self.partition(part)?) {
+            for cell in cells.cells_overlapping_partition(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,
@@ -166,7 +170,7 @@ impl BlockReader {
                     &as_pieces(&as_profiles(&rollups)),
                 ));
                 for (from, to) in gaps.into_iter().filter(|_| !is_cached) {
-                    let more = self.missing_rows(part, series, from, to, SampleNeeds::Summed, &mut plan).await?;
+                    let more = self.missing_rows(part, series, from, to, SampleReadMode::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
                     // Each uncovered time range reserves cache space for the same profile type. That space is needed only once, so count
@@ -192,14 +196,14 @@ impl BlockReader {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        needs: SampleNeeds,
-        plan: &mut SamplePlan,
+        needs: SampleReadMode,
+        plan: &mut SampleFetchPlan,
     ) -> Result<MissingRows, ReadError> {
         let kept = self.kept(part)?;
         let index = self.index(part).await?;
         let mut samples = Vec::new();
         let mut sums = Vec::new();
-        let (singles, keep) = if needs == SampleNeeds::Summed && self.has_rollups(part)? {
+        let (singles, keep) = if needs == SampleReadMode::Summed && self.has_rollups(part)? {
             let rollups = self.rollups(part).await?;
             let cover = SumSources::new(index, rollups, series, from, to);
             let runs = group_by_run(index, &cover.sums, |(series, _)| *series);
@@ -229,8 +233,8 @@ impl BlockReader {
             let whole = index.samples_of(index.series_of(run));
             match needs {
                 _ if keep && try_reserve(&mut plan.room, &whole) => samples.push(whole),
-                SampleNeeds::Summed => samples.extend(plan.missing(self, PieceOrigin::Profiles(part), pieces)),
-                SampleNeeds::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
+                SampleReadMode::Summed => samples.extend(plan.missing(self, PieceOrigin::Profiles(part), pieces)),
+                SampleReadMode::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
             }
         }
         Ok(MissingRows { part, samples, sums, of_service: Vec::new() })

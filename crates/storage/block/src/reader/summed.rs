@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
+use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
 
 use super::cached_samples::group_by_run;
 use super::index::PartitionIndex;
@@ -22,7 +22,7 @@ const KEPT_SUMS_MAX: u64 = 256 * 1024;
 impl BlockReader {
     /// Like [`samples`](Self::samples) without the span and trace ids, but reads rollups (precomputed sums over time) where possible. Each
     /// rollup is passed to `sink` as one profile at the start of its time interval. Rollups and profiles come in no particular order.
-    pub async fn summed(
+    pub async fn read_summed_samples(
         &self,
         part: u16,
         series: &[u32],
@@ -108,7 +108,7 @@ impl BlockReader {
         for (piece, cached) in found {
             since_pause += cached.samples.emit_piece(cached.rows.start, &piece, sink);
             if since_pause >= STEPS_BETWEEN_PAUSES {
-                pause().await;
+                yield_to_other_tasks().await;
                 since_pause = 0;
             }
         }

@@ -10,7 +10,7 @@ use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 use super::piece_cache::PieceOrigin;
 use super::rollups::{ROLLUP_COLUMNS, Rollup, Rollups, as_pieces, as_profiles};
 use super::{BlockReader, ReadError};
-use crate::sums::{PushRow, PushSectionKind, SECTIONS, Section, TimeCells, time_range_ms};
+use crate::sums::{PushSectionId, PushSectionKind, PushSummaryRow, QueryTimeCells, SECTIONS, time_range_ms};
 use crate::table::{PUSH_COLUMNS, Table};
 
 /// Inclusive time ranges that the service's rollups do not cover, and that must be read from individual series.
@@ -19,7 +19,7 @@ type Gaps = Vec<(TimestampNs, TimestampNs)>;
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
     /// their fields `series` and `owner`, and then by time. They are decoded once and cached.
-    pub async fn pushes(&self, part: u16, section: Section) -> Result<&[PushRow], ReadError> {
+    pub async fn read_push_summaries(&self, part: u16, section: PushSectionId) -> Result<&[PushSummaryRow], ReadError> {
         let (at, rows) = self.find_section(part, section)?;
         let read = || async {
             let series = 0..self.series_index(part).await?.entries.len() as i64;
@@ -29,7 +29,7 @@ impl BlockReader {
                 PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
             let rows =
                 (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.0, &series));
-            let rows: Box<[PushRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
+            let rows: Box<[PushSummaryRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
                 read.damaged("a row refers to a series that does not exist, or has an invalid time or count")
             })?;
             self.count_cached(size_of_val(&*rows));
@@ -39,7 +39,7 @@ impl BlockReader {
     }
 
     /// Returns the index of a section of the table `pushes`, and the section's rows in the file.
-    pub(super) fn find_section(&self, part: u16, section: Section) -> Result<(usize, Range<u64>), ReadError> {
+    pub(super) fn find_section(&self, part: u16, section: PushSectionId) -> Result<(usize, Range<u64>), ReadError> {
         let tables = &self.partition(part)?.tables;
         let at = SECTIONS.iter().position(|known| *known == section);
         let at = at.ok_or_else(|| self.damaged_meta(format!("pushes.parquet has no section {section:?}")))?;
@@ -49,11 +49,11 @@ impl BlockReader {
 
     /// Like [`summed`](Self::summed), but reads precomputed sums over all series of the service that have the same profile type as
     /// `series`. Returns the time ranges that these sums do not cover, which the caller must read from single series.
-    pub async fn summed_service(
+    pub async fn read_service_rollups(
         &self,
         part: u16,
         series: u32,
-        range: TimeCells,
+        range: QueryTimeCells,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Gaps, ReadError> {
         let (rollups, gaps) = self.cover_service(part, series, range).await?;
@@ -67,11 +67,11 @@ impl BlockReader {
         &self,
         part: u16,
         series: u32,
-        range: TimeCells,
+        range: QueryTimeCells,
     ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
-            return Ok((Vec::new(), vec![range.clip((i64::MIN, i64::MAX))]));
+            return Ok((Vec::new(), vec![range.clip_to_query_range((i64::MIN, i64::MAX))]));
         }
         let read = || async {
             let rows = [self.rows(part, Table::ServiceRollups)?];
@@ -95,12 +95,12 @@ impl BlockReader {
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
             rollups.into_iter().map(|rollup| (series, rollup)).collect(),
-            gaps.into_iter().map(|gap| range.clip(gap)).collect(),
+            gaps.into_iter().map(|gap| range.clip_to_query_range(gap)).collect(),
         ))
     }
 }
 
-fn decode(row: [i64; 9], pushers: PushSectionKind, known: &Range<i64>) -> Option<PushRow> {
+fn decode(row: [i64; 9], pushers: PushSectionKind, known: &Range<i64>) -> Option<PushSummaryRow> {
     let [series, owner, first_ms, spread_ms, tail_ms, pushes, timed_pushes, duration_ns, total] = row;
     let last_ms = first_ms.checked_add(spread_ms)?;
     let pushes = pushes.try_into().ok()?;
@@ -111,5 +111,5 @@ fn decode(row: [i64; 9], pushers: PushSectionKind, known: &Range<i64>) -> Option
         && known.contains(&series)
         && known.contains(&owner)
         && (pushers != PushSectionKind::Members || known.contains(&total));
-    is_valid.then_some(PushRow { series: series as u32, owner: owner as u32, summary, total })
+    is_valid.then_some(PushSummaryRow { series: series as u32, owner: owner as u32, summary, total })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
 use flamelake_model::top_k::CallTrie;
-use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId};
+use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -328,14 +328,14 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
 /// The decoded symbols of one partition. The location table is present only if it was requested.
 #[derive(Debug)]
 pub(super) struct BlockSymbols {
-    id: TableId,
+    id: SymbolTableId,
     trees: Arc<FunctionTree>,
     pub(super) location_table: Option<LocationTable>,
 }
 
 impl BlockSymbols {
     pub(super) fn new(trees: Arc<FunctionTree>, location_table: Option<LocationTable>) -> Self {
-        Self { id: TableId::default(), trees, location_table }
+        Self { id: SymbolTableId::default(), trees, location_table }
     }
 
     fn location_table(&self) -> &LocationTable {
@@ -344,7 +344,7 @@ impl BlockSymbols {
 }
 
 impl SymbolSource for BlockSymbols {
-    fn table_id(&self) -> Option<TableId> {
+    fn table_id(&self) -> Option<SymbolTableId> {
         Some(self.id)
     }
 
@@ -373,7 +373,7 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn function_node_name(&self, node: u32) -> u32 {
-        self.trees.trie.name_of(node)
+        self.trees.trie.name_id_of(node)
     }
 
     fn name_count(&self) -> u32 {
@@ -381,7 +381,7 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn name(&self, name: u32) -> &str {
-        self.trees.trie.text(name)
+        self.trees.trie.name_text(name)
     }
 
     fn trie(&self) -> Option<Arc<CallTrie>> {
@@ -400,7 +400,7 @@ impl SymbolSource for BlockSymbols {
     fn function(&self, function: u32) -> FunctionView<'_> {
         let location_table = self.location_table();
         let row = &location_table.functions[function as usize];
-        let name = self.trees.trie.text(self.trees.function_names[function as usize]);
+        let name = self.trees.trie.name_text(self.trees.function_names[function as usize]);
         FunctionView {
             name,
             system_name: row.system_name.map_or(name, |id| location_table.texts.get(id)),

@@ -62,7 +62,7 @@ impl Windows {
     /// Caches a window, and evicts the oldest one if the cache is full.
     pub(super) fn put(&self, window: Window) {
         let mut windows = self.decoded.lock();
-        if windows.len() == WINDOWS_PER_CORE * flamelake_runtime::cores() {
+        if windows.len() == WINDOWS_PER_CORE * flamelake_runtime::usable_cpu_cores() {
             windows.pop_front();
         }
         windows.push_back(window);

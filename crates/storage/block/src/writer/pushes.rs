@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{POOL_UNIT, PushSummary};
+use flamelake_model::coverage::{PROCESS_POOL_WEIGHT_SCALE, PushSummary};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_state_series, label_name};
+use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_snapshot_series, label_name};
 
 use super::column::{Column, part_column, values};
-use crate::sums::{POOL_MS_MIN, PushRow, PushSectionKind, SECTIONS};
+use crate::sums::{POOL_MS_MIN, PushSectionKind, PushSummaryRow, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
@@ -44,7 +44,7 @@ struct Pool {
 struct Pushes<'a> {
     series: &'a [SeriesProfiles<'a>],
     /// For each profile of each series, the series that counts its push. A push that was split into several series is counted only in the
-    /// first. See [`PushRow::owner`].
+    /// first. See [`PushSummaryRow::owner`].
     owners: Vec<Vec<u32>>,
 }
 
@@ -52,20 +52,20 @@ struct Pushes<'a> {
 /// reduce the number of rows enough.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
     // An empty partition, or one that is already reduced to hourly profiles, gets no table.
-    series.first().filter(|(labels, _)| !hourly::is_hourly(labels))?;
+    series.first().filter(|(labels, _)| !hourly::is_hourly_sum(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
     let mut members = Vec::new();
     let mut of_pools = Vec::new();
     for pool in pushes.find_pools() {
         let first = pool.processes[0][0];
-        let weight = (pool.weighted_cost / pool.cost * POOL_UNIT).round() as i64;
+        let weight = (pool.weighted_cost / pool.cost * PROCESS_POOL_WEIGHT_SCALE).round() as i64;
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
             let summary = PushSummary::from_push(0, weight);
             for own in &pool.processes {
-                members.extend(own.iter().map(|&series| PushRow {
+                members.extend(own.iter().map(|&series| PushSummaryRow {
                     series,
                     owner: own[0],
                     summary,
@@ -77,7 +77,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     members.sort_unstable_by_key(|row| row.series);
     let all = count(&mut (0..series.len() as u32));
     let pooled = count(&mut members.iter().map(|row| row.series));
-    let short: Vec<PushRow> =
+    let short: Vec<PushSummaryRow> =
         (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
     let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
@@ -87,7 +87,8 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
             .unwrap_or_default(),
         PushSectionKind::Unpooled | PushSectionKind::Pooled => {
             let rows = if step_ms == HOUR_MS { &long } else { &short };
-            let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
+            let is_pooled =
+                |row: &PushSummaryRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
             rows.iter()
                 .copied()
                 .filter(|row| {
@@ -105,7 +106,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     ))
 }
 
-fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
+fn encode(&PushSummaryRow { series, owner, summary, total }: &PushSummaryRow) -> [i64; 9] {
     let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
     [
         series.into(),
@@ -122,11 +123,11 @@ fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
 }
 
 /// Sorts the rows, and merges consecutive rows that have the same `series` and `owner` and fall into the same interval of `step_ms`.
-fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
+fn join(mut rows: Vec<PushSummaryRow>, step_ms: i64) -> Vec<PushSummaryRow> {
     rows.sort_by_key(|row| (row.series, row.owner, row.summary.first_ms));
     rows.dedup_by(|next, row| {
         let belongs =
-            (row.series, row.owner) == (next.series, next.owner) && row.summary.absorb(&next.summary, step_ms);
+            (row.series, row.owner) == (next.series, next.owner) && row.summary.try_merge_next(&next.summary, step_ms);
         row.total = row.total.wrapping_add(if belongs { next.total } else { 0 });
         belongs
     });
@@ -138,7 +139,9 @@ fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
 fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
-        let own = by_type.entry((empty_profile::type_of(labels), labels.get(label_name::SAMPLED))).or_default();
+        let own = by_type
+            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::STRIPPED_BY_SAMPLING)))
+            .or_default();
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
     let mut owners: Vec<Vec<u32>> = series.iter().map(|(_, rows)| vec![0; rows.len()]).collect();
@@ -154,10 +157,10 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
 
 impl Pushes<'_> {
     /// Returns one unmerged row for each profile of a series.
-    fn rows_of(&self, series: u32) -> impl Iterator<Item = PushRow> {
+    fn rows_of(&self, series: u32) -> impl Iterator<Item = PushSummaryRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
             let summary = PushSummary::from_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
-            PushRow { series, owner, summary, total: row.total }
+            PushSummaryRow { series, owner, summary, total: row.total }
         })
     }
 
@@ -175,7 +178,7 @@ impl Pushes<'_> {
             at
         };
         for (at, ((labels, _), owners)) in (0..).zip(self.series.iter().zip(&self.owners)) {
-            let twin = *by_labels.entry(empty_profile::unmark(labels)).or_insert(at);
+            let twin = *by_labels.entry(empty_profile::to_regular_series_labels(labels)).or_insert(at);
             for other in owners.chunk_by(u32::eq).map(|same| same[0]).chain([twin]) {
                 let one = find(&mut roots, at);
                 let other = find(&mut roots, other);
@@ -197,7 +200,11 @@ impl Pushes<'_> {
             let names: Vec<&str> =
                 labels.iter().map(|label| &*label.name).filter(|name| !name.starts_with("__")).collect();
             let pool = pools
-                .entry((empty_profile::type_of(labels), names, (weight / WEIGHT_TOLERANCE).round() as i64))
+                .entry((
+                    empty_profile::profile_type_of_series(labels),
+                    names,
+                    (weight / WEIGHT_TOLERANCE).round() as i64,
+                ))
                 .or_default();
             let cost =
                 1.0 + process.iter().flat_map(|at| self.rows_of(*at)).map(|row| (row.total as f64).abs()).sum::<f64>();
@@ -212,8 +219,10 @@ impl Pushes<'_> {
     /// that each profile lasts at most about a minute, and ends about when the next begins.
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
-            is_state_series(labels)
-                || [label_name::SAMPLED, label_name::SAMPLED_BY].iter().any(|name| labels.get(name).is_some())
+            is_snapshot_series(labels)
+                || [label_name::STRIPPED_BY_SAMPLING, label_name::SAMPLING_RULE]
+                    .iter()
+                    .any(|name| labels.get(name).is_some())
         };
         if process.iter().any(|at| is_special(self.series[*at as usize].0)) {
             return None;
@@ -232,14 +241,14 @@ impl Pushes<'_> {
     }
 
     /// Sums the pushes of all processes of a pool into one row per minute.
-    fn summarise_pool(&self, pool: &Pool) -> Vec<PushRow> {
+    fn summarise_pool(&self, pool: &Pool) -> Vec<PushSummaryRow> {
         let first = pool.processes[0][0];
         let mut all = Vec::new();
         let mut joined = 0;
-        let to_pool = |row: PushRow| {
+        let to_pool = |row: PushSummaryRow| {
             // If a push was split into several series, each series adds its total. Only the first series counts the push and its duration.
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
-            PushRow {
+            PushSummaryRow {
                 series: first,
                 owner: first,
                 summary: if row.owner == row.series { row.summary } else { uncounted },

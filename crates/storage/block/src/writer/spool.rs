@@ -7,9 +7,9 @@ use bytes::Bytes;
 use crate::checksum::{CHUNK_BYTES, chunk_checksums};
 
 /// Size of a part. It is the minimum that object stores accept in a multipart upload, and a multiple of the checksum chunk size.
-pub const PART_BYTES: usize = 5 * 1024 * 1024;
+pub const UPLOAD_PART_BYTES: usize = 5 * 1024 * 1024;
 
-const _: () = assert!((PART_BYTES as u64).is_multiple_of(CHUNK_BYTES), "checksums do not cross parts");
+const _: () = assert!((UPLOAD_PART_BYTES as u64).is_multiple_of(CHUNK_BYTES), "checksums do not cross parts");
 
 /// The finished parts of a file, and the part that is being filled.
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl Spool {
     }
 
     fn end_part(&mut self) {
-        let part = std::mem::replace(&mut self.current, Vec::with_capacity(PART_BYTES));
+        let part = std::mem::replace(&mut self.current, Vec::with_capacity(UPLOAD_PART_BYTES));
         self.checksums.push_str(&chunk_checksums(&part, CHUNK_BYTES));
         self.full_bytes += part.len() as u64;
         self.full.push(part.into());
@@ -49,9 +49,9 @@ impl Spool {
 
 impl Write for Spool {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(PART_BYTES - self.current.len());
+        let taken = bytes.len().min(UPLOAD_PART_BYTES - self.current.len());
         self.current.extend_from_slice(&bytes[..taken]);
-        if self.current.len() == PART_BYTES {
+        if self.current.len() == UPLOAD_PART_BYTES {
             self.end_part();
         }
         Ok(taken)
@@ -68,15 +68,15 @@ mod tests {
 
     #[test]
     fn parts_and_the_rest_are_the_file() {
-        let whole: Vec<u8> = (0..2 * PART_BYTES + 70_000).map(|at| (at / 7) as u8).collect();
+        let whole: Vec<u8> = (0..2 * UPLOAD_PART_BYTES + 70_000).map(|at| (at / 7) as u8).collect();
         let mut spool = Spool::default();
-        spool.write_all(&whole[..PART_BYTES + 5]).expect("memory");
+        spool.write_all(&whole[..UPLOAD_PART_BYTES + 5]).expect("memory");
         let taken = spool.take_full();
-        spool.write_all(&whole[PART_BYTES + 5..]).expect("memory");
+        spool.write_all(&whole[UPLOAD_PART_BYTES + 5..]).expect("memory");
         let (bytes, checksums, rest) = spool.finish();
         assert_eq!(bytes, whole.len() as u64);
         assert_eq!(checksums, chunk_checksums(&whole, CHUNK_BYTES));
-        assert_eq!(taken.iter().map(Bytes::len).collect::<Vec<_>>(), [PART_BYTES]);
+        assert_eq!(taken.iter().map(Bytes::len).collect::<Vec<_>>(), [UPLOAD_PART_BYTES]);
         assert!([taken[0].as_ref(), rest.as_ref()].concat() == whole, "nothing is missing");
     }
 }

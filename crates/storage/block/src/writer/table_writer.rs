@@ -293,7 +293,7 @@ fn base_properties() -> WriterPropertiesBuilder {
         .set_column_compression(ColumnPath::from("value"), zstd(4))
         .set_data_page_row_count_limit(PAGE_ROWS_MAX)
         .set_write_batch_size(PAGE_ROWS_MAX)
-        .set_created_by(format!("flamelake block {}", crate::meta::VERSION))
+        .set_created_by(format!("flamelake block {}", crate::meta::FIRST_BLOCK_VERSION))
 }
 
 fn with_encoding(

@@ -37,7 +37,7 @@ async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
 
 #[tokio::test]
 async fn duckdb_gets_the_same_sums() {
-    let Some(python) = tools::python_with("duckdb_gets_the_same_sums", "duckdb") else { return };
+    let Some(python) = tools::find_python_with_module("duckdb_gets_the_same_sums", "duckdb") else { return };
     let shape = Shape { series: 4, profiles: 20, samples: 300, spans: true };
     let block = write(vec![partition("a", 21, shape), partition("b", 22, shape)]);
     let folder = tempfile::tempdir().unwrap();

@@ -94,7 +94,7 @@ async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError>
                 out.push(format!("{value} {}", names(&*functions, *stack)));
             }
         };
-        reader.summed(part, &all, from, TimestampNs(i64::MAX - 1), &mut sums).await?;
+        reader.read_summed_samples(part, &all, from, TimestampNs(i64::MAX - 1), &mut sums).await?;
     }
     Ok(out)
 }
@@ -138,7 +138,7 @@ fn peak_bytes() -> usize {
 #[test]
 fn fuzz_block_json() {
     let good = [small_block().meta, write(Vec::new()).meta];
-    fuzz::run("block.json", &good.each_ref().map(BlockMeta::to_json), |bytes| {
+    fuzz::fuzz_with_mutations("block.json", &good.each_ref().map(BlockMeta::to_json), |bytes| {
         if let Ok(meta) = BlockMeta::from_json(bytes) {
             assert!(good.contains(&meta), "its checksum says that it was written");
         }
@@ -164,7 +164,7 @@ fn fuzz_block_files() {
         .flat_map(|checksum_mode| block.files.iter().enumerate().map(move |file| input(checksum_mode, file)))
         .collect();
     let before = peak_bytes();
-    fuzz::run("block files", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("block files", &corpus, |bytes| {
         let [number, checksum_mode, bytes @ ..] = bytes else { return };
         let (name, original) = &block.files[usize::from(*number) % block.files.len()];
         let has_valid_checksums = checksum_mode % 2 == 1;

@@ -24,7 +24,7 @@ async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {
     let from = TimestampNs(0);
     let to = TimestampNs(i64::MAX);
     match rolled {
-        true => reader.summed(0, series, from, to, &mut sink).await.unwrap(),
+        true => reader.read_summed_samples(0, series, from, to, &mut sink).await.unwrap(),
         false => reader.samples(0, series, from, to, SampleColumns::default(), &mut sink).await.unwrap(),
     }
     sums

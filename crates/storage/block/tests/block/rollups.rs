@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::{BlockReader, SampleNeeds};
+use flamelake_block::reader::{BlockReader, SampleReadMode};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};
@@ -42,7 +42,7 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
     let from = TimestampNs(from);
     let to = TimestampNs(to);
     if rolled {
-        reader.summed(0, &series, from, to, &mut sink).await.unwrap();
+        reader.read_summed_samples(0, &series, from, to, &mut sink).await.unwrap();
     } else {
         reader.samples(0, &series, from, to, SampleColumns::default(), &mut sink).await.unwrap();
     }
@@ -114,7 +114,7 @@ proptest! {
                 let to = (from + length) * MINUTE;
         let from = from * MINUTE;
                 // Entries are evicted only during planning.
-                cached.plan_samples(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleNeeds::Summed).await.unwrap();
+                cached.plan_sample_fetch(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleReadMode::Summed).await.unwrap();
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }
         });

@@ -43,7 +43,7 @@ pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> PartitionRows
 
 /// Returns symbols of every kind, and the stacks of one profile frame, including the empty stack.
 fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u32>) {
-    let mut frame = FrameBuilder::cpu(service).group(&[]);
+    let mut frame = FrameBuilder::cpu(service).start_series(&[]);
     for number in 0..random.random_range(1..120) {
         let depth = random.random_range(1..12);
         let stack: Vec<String> =
@@ -87,7 +87,7 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     frame.stack_ends.push(frame.stack_locations.len() as u32);
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame, &mut stacks);
+    table.intern_frame(&frame, &mut stacks);
     (Arc::new(table.snapshot()), stacks)
 }
 

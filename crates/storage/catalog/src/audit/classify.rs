@@ -10,12 +10,12 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use crate::CatalogState;
 use crate::erasures::StoredDeletes;
 use crate::inventory::{Inventory, StoredMeta};
-use crate::ranges::{RowSet, is_part_of_a_flush, share_rows, subtract};
+use crate::ranges::{RowSet, is_non_final_block_of_flush, share_rows, subtract};
 use crate::select::{Candidate, Selection};
 
 /// Why the files of a block are kept although the catalog does not list the block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeepReason {
+pub enum BlockKeepReason {
     /// The block's `block.json` is damaged or was written by a later release.
     Unreadable(String),
     /// Files that the block's `block.json` lists are missing or have the wrong size.
@@ -37,7 +37,7 @@ pub enum KeepReason {
     HoldsDeletedRows(Ulid),
 }
 
-impl fmt::Display for KeepReason {
+impl fmt::Display for BlockKeepReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable(reason) => write!(f, "the block's block.json cannot be used: {reason}"),
@@ -99,7 +99,7 @@ pub(crate) struct Audit {
     /// The garbage blocks that are duplicates, each with the blocks that should contain its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     /// Blocks that the catalog does not list but that are not safe to delete, each with the reason.
-    pub(crate) kept: BTreeMap<Ulid, KeepReason>,
+    pub(crate) kept: BTreeMap<Ulid, BlockKeepReason>,
     /// The blocks that must be rewritten without their deleted rows before they can be added to the catalog. Each comes with the id of the
     /// delete request.
     pub(crate) to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
@@ -142,8 +142,8 @@ impl Audit {
         for (block, description) in found.iter().filter(|(block, _)| !state.lists_block(**block)) {
             let reason = match description {
                 StoredMeta::Read(_) => continue,
-                StoredMeta::Unreadable(reason) => Some(KeepReason::Unreadable(reason.clone())),
-                StoredMeta::Absent => state.unexplained.contains(block).then_some(KeepReason::Unexplained),
+                StoredMeta::Unreadable(reason) => Some(BlockKeepReason::Unreadable(reason.clone())),
+                StoredMeta::Absent => state.unexplained.contains(block).then_some(BlockKeepReason::Unexplained),
             };
             match reason {
                 _ if erasures.deleted.contains_key(block) => drop(audit.garbage.insert(*block, GarbageReason::Deleted)),
@@ -166,11 +166,11 @@ impl Audit {
         // A flush can write several blocks, and is complete only once its last block is uploaded. Until then, the watermark (the last log
         // position that is stored in blocks) must not move.
         let is_flush_complete = |meta: &BlockMeta| {
-            !is_part_of_a_flush(meta)
+            !is_non_final_block_of_flush(meta)
                 || meta.log_ranges.iter().all(|range| range.to <= state.watermark(&range.log))
-                || all
-                    .iter()
-                    .any(|last| !is_part_of_a_flush(last) && subtract(&meta.log_ranges, &last.log_ranges).is_empty())
+                || all.iter().any(|last| {
+                    !is_non_final_block_of_flush(last) && subtract(&meta.log_ranges, &last.log_ranges).is_empty()
+                })
         };
         let candidate = |meta: &&Arc<BlockMeta>| {
             let is_live = state.blocks.contains_key(&meta.ulid);
@@ -194,16 +194,16 @@ impl Audit {
             |other: &BlockMeta| other.sources == [meta.ulid] && !other.is_split && self.inventory.is_complete(other);
         let is_needed = !selection.rows_left_out(at).is_empty()
             && !selection.rivals(at).any(|rival| is_rewrite(&selection.candidates[rival].meta))
-            && !is_part_of_a_flush(meta);
+            && !is_non_final_block_of_flush(meta);
         let is_complete = self.inventory.is_complete(meta);
         if is_complete {
             self.erased.add(selection.rows_left_out(at));
         }
         match erasures.deleted.get(&meta.ulid) {
             _ if *is_live => self.displaced.push(meta.ulid),
-            Some(_) if is_needed && !is_complete => drop(self.kept.insert(meta.ulid, KeepReason::Incomplete)),
+            Some(_) if is_needed && !is_complete => drop(self.kept.insert(meta.ulid, BlockKeepReason::Incomplete)),
             Some(delete) if is_needed => {
-                self.kept.insert(meta.ulid, KeepReason::HoldsDeletedRows(*delete));
+                self.kept.insert(meta.ulid, BlockKeepReason::HoldsDeletedRows(*delete));
                 self.to_rewrite.push((Arc::clone(meta), *delete));
             }
             _ => drop(self.garbage.insert(meta.ulid, GarbageReason::Deleted)),
@@ -225,25 +225,25 @@ impl Audit {
             }
             None
         } else if evidence.state.removed.contains_key(&meta.ulid) {
-            (!is_replaced).then_some(KeepReason::SuccessorMissing)
+            (!is_replaced).then_some(BlockKeepReason::SuccessorMissing)
         } else if is_replaced {
             self.garbage.insert(meta.ulid, GarbageReason::Duplicate);
             self.duplicates.push((Arc::clone(meta), successors));
             None
         } else if !self.inventory.is_complete(meta) {
-            Some(KeepReason::Incomplete)
+            Some(BlockKeepReason::Incomplete)
         } else if let Some(reason) = evidence.erasures.unreadable.get(&meta.ulid) {
-            Some(KeepReason::NotComparable(reason.clone()))
-        } else if !is_eligible && is_part_of_a_flush(meta) {
-            Some(KeepReason::FlushIncomplete)
+            Some(BlockKeepReason::NotComparable(reason.clone()))
+        } else if !is_eligible && is_non_final_block_of_flush(meta) {
+            Some(BlockKeepReason::FlushIncomplete)
         } else {
-            Some(KeepReason::PartlyHeld)
+            Some(BlockKeepReason::PartlyHeld)
         };
         self.kept.extend(reason.map(|reason| (meta.ulid, reason)));
     }
 
     fn partly_held(&self) -> impl Iterator<Item = Ulid> + '_ {
-        self.kept.iter().filter(|(_, reason)| **reason == KeepReason::PartlyHeld).map(|(block, _)| *block)
+        self.kept.iter().filter(|(_, reason)| **reason == BlockKeepReason::PartlyHeld).map(|(block, _)| *block)
     }
 
     /// Returns the merged blocks in the catalog that hold some, but not all, rows of another stored block. If such a merge is undone, that
@@ -275,7 +275,7 @@ impl Audit {
     /// Returns a description of evidence that the catalog has lost a commit. Returns `None` if every block that the catalog lacks could
     /// come from a flush that is still about to commit.
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
-        if let Some(meta) = self.adoptable.iter().find(|meta| !state.accepts_flush(meta)) {
+        if let Some(meta) = self.adoptable.iter().find(|meta| !state.can_commit_flushed_block(meta)) {
             return Some(format!("the catalog does not list block {}, whose rows are in no live block", meta.ulid));
         }
         if let Some(log) = &self.uncovered_log {

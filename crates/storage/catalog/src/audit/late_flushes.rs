@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 
 use super::classify::AuditInput;
 use crate::inventory::StoredMeta;
-use crate::ranges::{RowSet, is_part_of_a_flush, share_rows};
+use crate::ranges::{RowSet, is_non_final_block_of_flush, share_rows};
 use crate::{CatalogError, CatalogStore, keys};
 
 impl CatalogStore {
@@ -38,8 +38,8 @@ impl CatalogStore {
 fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRange> {
     let state = evidence.state;
     let live = || evidence.state.blocks.values().map(Arc::as_ref);
-    let is_in_time = state.accepts_flush(meta) && !live().any(|other| share_rows(meta, other));
-    if !meta.sources.is_empty() || is_in_time || is_part_of_a_flush(meta) {
+    let is_in_time = state.can_commit_flushed_block(meta) && !live().any(|other| share_rows(meta, other));
+    if !meta.sources.is_empty() || is_in_time || is_non_final_block_of_flush(meta) {
         return Vec::new();
     }
     let own = RowSet::from_block(meta).without_blocks(live()).without(&evidence.erasures.emptied);

@@ -10,7 +10,7 @@ use flamelake_catalog::{
     CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, InvalidCommit, SweepReport, Ulid,
 };
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::FakeClock;
@@ -28,10 +28,10 @@ fn store_on(bucket: &Bucket, clock: SharedClock) -> CatalogStore {
     CatalogStore::new(bucket.clone(), clock, config, &Registry::new())
 }
 
-fn faulty_bucket() -> (Bucket, Faults) {
-    let faults = Faults::default();
+fn faulty_bucket() -> (Bucket, StorageFaults) {
+    let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default()), faults)
+    (Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default()), faults)
 }
 
 fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
@@ -78,7 +78,7 @@ async fn what_one_commits_another_loads() {
     let fresh = store_on(&bucket, SystemClock::shared());
     let loaded = fresh.load(&tenant()).await.unwrap();
     assert_eq!((loaded.version, loaded.blocks.len()), (11, 11));
-    assert_eq!(loaded, one.cached(&tenant()).unwrap());
+    assert_eq!(loaded, one.cached_state(&tenant()).unwrap());
     assert_eq!(fresh.tenants().await.unwrap(), [tenant()]);
     assert_eq!(bucket.list("tenants/t/catalog/checkpoints/").await.unwrap().len(), 2);
 }
@@ -131,11 +131,11 @@ async fn a_lost_compaction_race_is_told() {
 
 #[tokio::test]
 async fn unclear_answers_are_judged_by_what_is_stored() {
-    for fault in [Fault::Fail, Fault::LoseAnswer, Fault::Conflict] {
+    for fault in [StorageFault::Fail, StorageFault::LoseAnswer, StorageFault::Conflict] {
         let (bucket, faults) = faulty_bucket();
         let catalog = store_on(&bucket, SystemClock::shared());
         for step in 0..6 {
-            faults.next(Operation::Create, step as usize % 3, fault.clone());
+            faults.inject_next(StorageOperation::Create, step as usize % 3, fault.clone());
             let state = catalog.load(&tenant()).await.unwrap();
             let outcome = catalog.commit(&tenant(), flush(&catalog, &state, step, step + 1)).await.unwrap();
             assert!(matches!(outcome, CommitOutcome::Committed(_)), "{fault:?}: {outcome:?}");
@@ -150,11 +150,11 @@ async fn a_store_that_is_away_is_said_so_and_the_same_commit_may_come_again() {
     let (bucket, faults) = faulty_bucket();
     let catalog = store_on(&bucket, SystemClock::shared());
     let commit = flush(&catalog, &CatalogState::default(), 0, 1);
-    faults.next(Operation::Create, 100, Fault::LoseAnswer);
+    faults.inject_next(StorageOperation::Create, 100, StorageFault::LoseAnswer);
     // The first attempt is stored, and the second attempt finds it in the chain.
     assert!(matches!(catalog.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
     faults.clear();
-    faults.next(Operation::Get, 100, Fault::Fail);
+    faults.inject_next(StorageOperation::Get, 100, StorageFault::Fail);
     let error = catalog.commit(&tenant(), commit.clone()).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unavailable);
     faults.clear();
@@ -278,14 +278,18 @@ async fn a_broken_checkpoint_is_skipped() {
 async fn a_late_block_lies_below_the_floor_and_is_built_again() {
     let bucket = Bucket::in_memory();
     let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-    let catalog = store_on(&bucket, clock.shared());
+    let catalog = store_on(&bucket, clock.to_shared_clock());
     let late = flush(&catalog, &CatalogState::default(), 0, 10);
     let folder = format!("tenants/t/blocks/{}/", late.add[0].ulid);
     bucket.put(&format!("{folder}series.parquet"), Bytes::from_static(b"x")).await.unwrap();
     clock.advance(Duration::from_secs(25 * 3600));
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap(), SweepReport::default(), "the grace begins when it is seen");
+    assert_eq!(
+        catalog.sweep_garbage(&tenant()).await.unwrap(),
+        SweepReport::default(),
+        "the grace begins when it is seen"
+    );
     clock.advance(Duration::from_secs(24 * 3600));
-    let report = catalog.sweep(&tenant()).await.unwrap();
+    let report = catalog.sweep_garbage(&tenant()).await.unwrap();
     assert_eq!(report, SweepReport { orphans: 1, ..SweepReport::default() });
     assert!(bucket.list("tenants/t/blocks/").await.unwrap().is_empty());
     let outcome = catalog.commit(&tenant(), late).await.unwrap();
@@ -301,7 +305,7 @@ async fn a_late_block_lies_below_the_floor_and_is_built_again() {
 async fn removed_blocks_stay_for_a_while_and_live_ones_stay() {
     let bucket = Bucket::in_memory();
     let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-    let catalog = store_on(&bucket, clock.shared());
+    let catalog = store_on(&bucket, clock.to_shared_clock());
     flushed(&catalog, 0, 10).await;
     let state = flushed(&catalog, 10, 20).await;
     for block in state.blocks.keys() {
@@ -314,13 +318,13 @@ async fn removed_blocks_stay_for_a_while_and_live_ones_stay() {
     let again = catalog.commit(&tenant(), retention).await.unwrap();
     assert_eq!(again.state().version, outcome.state().version, "{again:?}");
     clock.advance(Duration::from_secs(3600));
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap(), SweepReport::default());
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap(), SweepReport::default());
     clock.advance(Duration::from_secs(3600));
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap().removed, 1);
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap().removed, 1);
     let state = catalog.load(&tenant()).await.unwrap();
     assert!(state.removed.is_empty());
     clock.advance(Duration::from_secs(48 * 3600));
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap().orphans, 0);
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap().orphans, 0);
     assert_eq!(bucket.list("tenants/t/blocks/").await.unwrap().len(), 1);
 }
 
@@ -329,23 +333,23 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     let bucket = Bucket::in_memory();
     // The in-memory store timestamps objects with the system clock.
     let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
-    let catalog = store_on(&bucket, clock.shared());
-    let sleeper = store_on(&bucket, clock.shared());
+    let catalog = store_on(&bucket, clock.to_shared_clock());
+    let sleeper = store_on(&bucket, clock.to_shared_clock());
     flushed(&catalog, 0, 1).await;
     assert_eq!(sleeper.load(&tenant()).await.unwrap().version, 1);
     for step in 1..13 {
         flushed(&catalog, step, step + 1).await;
     }
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap().commits, 0, "too young");
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap().commits, 0, "too young");
     clock.advance(Duration::from_secs(3 * 3600));
     // There are checkpoints at 4, 8 and 12. Everything up to version 8 is deleted, except for checkpoint 8.
-    assert_eq!(catalog.sweep(&tenant()).await.unwrap().commits, 9);
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap().commits, 9);
     // Version 2 has been deleted, so its key is free again. The suspended writer must still commit at the end of the
     // chain.
-    let late = flush(&sleeper, &sleeper.cached(&tenant()).unwrap(), 13, 14);
+    let late = flush(&sleeper, &sleeper.cached_state(&tenant()).unwrap(), 13, 14);
     let outcome = sleeper.commit(&tenant(), late).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");
-    assert_eq!(store_on(&bucket, clock.shared()).load(&tenant()).await.unwrap().watermark(LOG), 14);
+    assert_eq!(store_on(&bucket, clock.to_shared_clock()).load(&tenant()).await.unwrap().watermark(LOG), 14);
 }
 
 #[tokio::test]
@@ -381,7 +385,7 @@ async fn memory_is_bounded() {
     for tenant in &tenants {
         catalog.load(tenant).await.unwrap();
     }
-    assert_eq!(tenants.iter().filter(|tenant| catalog.cached(tenant).is_some()).count(), 3);
+    assert_eq!(tenants.iter().filter(|tenant| catalog.cached_state(tenant).is_some()).count(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -395,8 +399,8 @@ async fn a_catalog_that_was_never_read_takes_two_rounds() {
     for at in 0..100 {
         flushed(&writer, at, at + 1).await;
     }
-    for operation in [Operation::List, Operation::Get] {
-        faults.plan(operation, "", 0, 10_000, Fault::Delay(LATENCY));
+    for operation in [StorageOperation::List, StorageOperation::Get] {
+        faults.inject_for_keys(operation, "", 0, 10_000, StorageFault::Delay(LATENCY));
     }
     let rounds = async |catalog: &CatalogStore, version: u64| {
         let started = tokio::time::Instant::now();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, StoredCommit, Ulid};
 use flamelake_model::TenantId;
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
@@ -35,7 +35,7 @@ fn block(ulid: Ulid, ranges: &[LogRange]) -> Arc<BlockMeta> {
 async fn flusher(catalog: CatalogStore, mut random: StdRng) {
     loop {
         // Sometimes start from the cached state, as the owner of a log does.
-        let state = match catalog.cached(&tenant()).filter(|_| random.random_bool(0.5)) {
+        let state = match catalog.cached_state(&tenant()).filter(|_| random.random_bool(0.5)) {
             Some(state) => state,
             None => match catalog.load(&tenant()).await {
                 Ok(state) => state,
@@ -89,18 +89,20 @@ fn check_exactly_once(state: &CatalogState) {
 
 async fn run(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
-    let faults = Faults::default();
+    let faults = StorageFaults::default();
     for _ in 0..60 {
-        let operation = [Operation::Create, Operation::Create, Operation::Get][random.random_range(0..3)];
-        let fault = [Fault::Fail, Fault::LoseAnswer, Fault::Conflict][random.random_range(0..3)].clone();
+        let operation =
+            [StorageOperation::Create, StorageOperation::Create, StorageOperation::Get][random.random_range(0..3)];
+        let fault =
+            [StorageFault::Fail, StorageFault::LoseAnswer, StorageFault::Conflict][random.random_range(0..3)].clone();
         // A read cannot fail with "already exists".
-        let fault = if operation == Operation::Get { Fault::Fail } else { fault };
-        faults.plan(operation, "", random.random_range(0..60), random.random_range(0..2), fault);
+        let fault = if operation == StorageOperation::Get { StorageFault::Fail } else { fault };
+        faults.inject_for_keys(operation, "", random.random_range(0..60), random.random_range(0..2), fault);
     }
     let inner = Arc::new(InMemory::new());
     let store = Arc::new(FaultyStore::new(Arc::clone(&inner) as _, faults.clone()));
     let catalog = || {
-        let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
         let config = CatalogConfig { checkpoint_every: 5, ..CatalogConfig::default() };
         CatalogStore::new(bucket, SystemClock::shared(), config, &Registry::new())
     };
@@ -119,7 +121,7 @@ async fn run(seed: u64) {
 
 /// The invariant must also hold at every version that a reader could have seen.
 async fn check_every_version(store: &Arc<FaultyStore>) {
-    let bucket = Bucket::from_store(Arc::clone(store) as _, RetryPolicy::once(), BucketDeps::default());
+    let bucket = Bucket::from_store(Arc::clone(store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
     let mut covered = 0;
     let mut blocks = BTreeMap::new();
     for entry in bucket.list("tenants/t/catalog/").await.unwrap() {

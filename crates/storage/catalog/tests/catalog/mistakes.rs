@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, LogRange};
 use flamelake_catalog::{
-    CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, GraceCondition, KeepReason, RemovalReason,
-    SweepReport, Ulid,
+    BlockKeepReason, CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, GracePeriodCondition,
+    RemovalReason, SweepReport, Ulid,
 };
 use flamelake_model::TenantId;
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{Clock as _, SystemClock};
 use flamelake_testkit::{FakeClock, seeded_rng};
@@ -31,16 +31,16 @@ fn tenant() -> TenantId {
 /// A test installation: a bucket, a fake clock, and the catalog store of one process.
 struct Installation {
     bucket: Bucket,
-    faults: Faults,
+    faults: StorageFaults,
     clock: FakeClock,
     catalog: CatalogStore,
 }
 
 impl Installation {
     fn new() -> Self {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
         // The in-memory store timestamps objects with the system clock.
         let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
         Self { catalog: open(&bucket, &clock), bucket, faults, clock }
@@ -53,7 +53,7 @@ impl Installation {
             let sources = [installation.flush().await, installation.flush().await];
             installation.merge(&sources).await;
             installation.clock.advance(DAY);
-            installation.catalog.sweep(&tenant()).await.unwrap();
+            installation.catalog.sweep_garbage(&tenant()).await.unwrap();
         }
         installation
     }
@@ -138,10 +138,10 @@ impl Installation {
     /// Sweeps daily for three days, and returns the last report.
     async fn sweep_for_days(&self) -> SweepReport {
         for _ in 0..3 {
-            self.catalog.sweep(&tenant()).await.unwrap();
+            self.catalog.sweep_garbage(&tenant()).await.unwrap();
             self.clock.advance(DAY);
         }
-        self.catalog.sweep(&tenant()).await.unwrap()
+        self.catalog.sweep_garbage(&tenant()).await.unwrap()
     }
 
     /// Returns the rows of the live blocks whose files exist, as a newly started process sees them.
@@ -164,7 +164,7 @@ impl Installation {
 
 fn open(bucket: &Bucket, clock: &FakeClock) -> CatalogStore {
     let config = CatalogConfig { checkpoint_every: 4, ..CatalogConfig::default() };
-    CatalogStore::new(bucket.clone(), clock.shared(), config, &Registry::new())
+    CatalogStore::new(bucket.clone(), clock.to_shared_clock(), config, &Registry::new())
 }
 
 fn file(block: Ulid, name: &str) -> String {
@@ -232,12 +232,12 @@ async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
 async fn a_process_notices_a_lost_commit_although_its_cache_has_evicted_the_catalog() {
     let mut old = Installation::new();
     let config = CatalogConfig { cached_tenants_max: 1, ..CatalogConfig::default() };
-    old.catalog = CatalogStore::new(old.bucket.clone(), old.clock.shared(), config, &Registry::new());
+    old.catalog = CatalogStore::new(old.bucket.clone(), old.clock.to_shared_clock(), config, &Registry::new());
     for _ in 0..3 {
         old.flush().await;
     }
     old.catalog.load(&TenantId::parse("other").unwrap()).await.unwrap();
-    assert_eq!(old.catalog.cached(&tenant()), None);
+    assert_eq!(old.catalog.cached_state(&tenant()), None);
     assert_eq!(old.lose("tenants/t/catalog/", |key| key.ends_with("003.json")).await.len(), 1);
     assert_eq!(old.rows().await, up_to(2), "a new process cannot notice the loss");
     assert_eq!(old.state().await.watermark(LOG), 3);
@@ -255,7 +255,7 @@ async fn a_restore_may_copy_in_any_order_beside_a_running_server() {
         while !backup.is_empty() {
             old.restore(&[backup.swap_remove(rng.random_range(0..backup.len()))]).await;
             if rng.random_bool(0.2) {
-                old.catalog.sweep(&tenant()).await.unwrap();
+                old.catalog.sweep_garbage(&tenant()).await.unwrap();
                 old.clock.advance(HOUR / 4);
             }
         }
@@ -288,9 +288,9 @@ async fn what_cannot_be_judged_is_kept_and_named() {
     let overlapping = old.upload(7, 20, &[]).await.ulid;
     assert_eq!(old.sweep_for_days().await, SweepReport { kept: 4, ..SweepReport::default() });
     let kept = old.catalog.verify(&tenant()).await.unwrap().kept;
-    assert!(matches!(kept[&live[0]], KeepReason::Unreadable(_)), "{kept:?}");
+    assert!(matches!(kept[&live[0]], BlockKeepReason::Unreadable(_)), "{kept:?}");
     let others = [live[1], live[2], overlapping].map(|block| kept[&block].clone());
-    assert_eq!(others, [KeepReason::Unexplained, KeepReason::Incomplete, KeepReason::PartlyHeld]);
+    assert_eq!(others, [BlockKeepReason::Unexplained, BlockKeepReason::Incomplete, BlockKeepReason::PartlyHeld]);
     assert_eq!(old.stored().await.len(), 5);
 }
 
@@ -300,15 +300,15 @@ async fn a_duplicate_goes_when_it_has_been_seen_for_the_grace_whatever_the_wall_
     let duplicate = old.upload(0, 1, &[]).await.ulid;
     for years in 0..3 {
         old.clock.jump_to_unix_nanos(old.clock.unix_nanos() + years * YEAR_NS);
-        assert_eq!(old.catalog.sweep(&tenant()).await.unwrap().orphans, 0);
+        assert_eq!(old.catalog.sweep_garbage(&tenant()).await.unwrap().orphans, 0);
     }
     // A server that is restarted every hour makes progress too.
     for _ in 0..24 {
         assert!(old.stored().await.contains(&duplicate));
         old.restart();
-        old.catalog.sweep(&tenant()).await.unwrap();
+        old.catalog.sweep_garbage(&tenant()).await.unwrap();
         old.clock.advance(HOUR);
-        old.catalog.sweep(&tenant()).await.unwrap();
+        old.catalog.sweep_garbage(&tenant()).await.unwrap();
     }
     assert!(!old.stored().await.contains(&duplicate));
     assert_eq!(old.rows().await, up_to(2));
@@ -320,7 +320,8 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
         let seen = is_expired.then_some((block, false)).into_iter().collect();
-        let waits = old.catalog.observe_condition(&tenant(), GraceCondition::Expired, seen, 2 * DAY).await.unwrap();
+        let waits =
+            old.catalog.advance_grace_periods(&tenant(), GracePeriodCondition::Expired, seen, 2 * DAY).await.unwrap();
         waits.get(&block).map(|wait| wait.elapsed())
     };
     assert_eq!(observe(&old, true).await, Some(Duration::ZERO));
@@ -353,10 +354,10 @@ async fn a_flush_in_progress_is_left_alone_and_adopted_if_its_commit_never_comes
         let old = Installation::after_days(days).await;
         old.upload(2 * days, 2 * days + 1, &[]).await;
         let before = old.state().await;
-        old.catalog.sweep(&tenant()).await.unwrap();
+        old.catalog.sweep_garbage(&tenant()).await.unwrap();
         assert_eq!(old.state().await, before);
         old.clock.advance(HOUR / 4);
-        old.catalog.sweep(&tenant()).await.unwrap();
+        old.catalog.sweep_garbage(&tenant()).await.unwrap();
         assert_eq!(old.rows().await, up_to(2 * days + 1));
     }
 }
@@ -367,9 +368,9 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
         let mut old = Installation::after_days(2).await;
         old.lose("tenants/t/catalog/", |_| true).await;
         old.restart();
-        old.faults.plan(Operation::Create, "", creates_that_succeed, 1000, Fault::Fail);
+        old.faults.inject_for_keys(StorageOperation::Create, "", creates_that_succeed, 1000, StorageFault::Fail);
         assert_eq!(old.state().await.blocks.len(), 2);
-        assert!(old.catalog.sweep(&tenant()).await.is_err());
+        assert!(old.catalog.sweep_garbage(&tenant()).await.is_err());
         old.faults.clear();
         old.clock.advance(HOUR / 60);
         old.flush().await;
@@ -381,7 +382,7 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
 #[tokio::test]
 async fn empty_folders_are_no_blocks() {
     let folder = tempfile::tempdir().unwrap();
-    let bucket = Bucket::filesystem(folder.path(), "", BucketDeps::default()).unwrap();
+    let bucket = Bucket::open_filesystem(folder.path(), "", BucketDeps::default()).unwrap();
     let old = Installation::new();
     let old = Installation { catalog: open(&bucket, &old.clock), bucket, ..old };
     let live = old.flush().await.ulid;
@@ -394,18 +395,18 @@ async fn empty_folders_are_no_blocks() {
 #[tokio::test]
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
-    let mark = installation.catalog.new_mark(LOG);
-    installation.commit(Commit::for_marks(std::slice::from_ref(&mark), &[])).await;
+    let mark = installation.catalog.new_open_log_mark(LOG);
+    installation.commit(Commit::for_open_log_marks(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
     installation.restart();
     let state = installation.state().await;
-    assert_eq!(state.marked_ingesters(), Some(["one"].into()), "the mark is in a checkpoint");
+    assert_eq!(state.ingesters_with_unflushed_rows(), Some(["one"].into()), "the mark is in a checkpoint");
     assert_eq!(state.covered.keys().collect::<Vec<_>>(), [LOG]);
     installation.lose("tenants/t/catalog/", |_| true).await;
     installation.restart();
-    assert_eq!(installation.state().await.marked_ingesters(), None);
+    assert_eq!(installation.state().await.ingesters_with_unflushed_rows(), None);
 }
 
 #[tokio::test]
@@ -413,8 +414,8 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] =
-            ["lost/1", "kept/1"].map(|log| Commit::for_marks(&[installation.catalog.new_mark(log)], &[]));
+        let [lost, kept] = ["lost/1", "kept/1"]
+            .map(|log| Commit::for_open_log_marks(&[installation.catalog.new_open_log_mark(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);
@@ -424,7 +425,11 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
         } else {
             installation.clock.advance(Duration::from_secs(60));
         }
-        assert_eq!(installation.state().await.marked_ingesters(), Some(["kept"].into()), "{has_later_commit}");
+        assert_eq!(
+            installation.state().await.ingesters_with_unflushed_rows(),
+            Some(["kept"].into()),
+            "{has_later_commit}"
+        );
     }
 }
 

@@ -182,7 +182,7 @@ fn end_log(
     if is_torn(&bytes[end..]) {
         report_torn_tail(shared, id, path, end, newest)?;
     }
-    end_file(path, end as u64, &Segment::tombstone(&id.ingester, id.epoch, seq + 1))
+    end_file(path, end as u64, &Segment::encode_tombstone(&id.ingester, id.epoch, seq + 1))
 }
 
 /// Reports the invalid bytes at the end of a file, before they are truncated. In the newest file, they can be an unfinished write. Older

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::{Shared, folder};
-use crate::log::{LogId, PutError};
+use crate::log::{LogId, SegmentPutError};
 use crate::{JournalError, Segment};
 
 /// Space is preallocated in steps of up to this size, so that most syncs do not have to write the file's metadata.
@@ -25,7 +25,7 @@ const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
 /// A request from the `FileLog` handle to the writer thread.
 pub(super) enum Command {
-    Put { seq: u64, bytes: Bytes, reply: oneshot::Sender<Result<(), PutError>> },
+    Put { seq: u64, bytes: Bytes, reply: oneshot::Sender<Result<(), SegmentPutError>> },
     Delete { through: u64, reply: oneshot::Sender<Result<(), JournalError>> },
     Cut { reply: oneshot::Sender<Result<(), JournalError>> },
     Close { seq: u64, reply: oneshot::Sender<Result<(), JournalError>> },
@@ -71,9 +71,9 @@ impl Writer {
         }
     }
 
-    fn put(&mut self, seq: u64, bytes: &[u8]) -> Result<(), PutError> {
+    fn put(&mut self, seq: u64, bytes: &[u8]) -> Result<(), SegmentPutError> {
         if let Some(reason) = &self.ended {
-            return Err(PutError::Ended(self.epoch_ended(reason.clone())));
+            return Err(SegmentPutError::Ended(self.epoch_ended(reason.clone())));
         }
         let size = bytes.len() as u64;
         if self.file.as_ref().is_none_or(|open| open.end > 0 && open.end + size > self.shared.file_bytes) {
@@ -86,7 +86,7 @@ impl Writer {
     }
 
     /// Starts a new file whose first segment is `seq`. No space is preallocated yet, because even a full disk has room for an empty file.
-    fn rotate(&mut self, seq: u64) -> Result<(), PutError> {
+    fn rotate(&mut self, seq: u64) -> Result<(), SegmentPutError> {
         let path = self.folder.join(folder::file_name(seq));
         let open = || -> io::Result<OpenFile> {
             self.shared.faults.before_write()?;
@@ -97,7 +97,7 @@ impl Writer {
         let opened = open().map_err(|error| {
             // Remove the new file, which holds no acknowledged data. If that fails too, only an empty file remains.
             let _ = fs::remove_file(&path);
-            PutError::NotWritten(self.write_failed(&path, error))
+            SegmentPutError::NotWritten(self.write_failed(&path, error))
         })?;
         folder::sync_folder(&self.folder).map_err(|error| self.end(error.to_string()))?;
         if let Some(full) = self.file.replace(opened) {
@@ -108,7 +108,7 @@ impl Writer {
         Ok(())
     }
 
-    fn write(&mut self, bytes: &[u8]) -> Result<(), PutError> {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), SegmentPutError> {
         let faults = self.shared.faults.clone();
         let open = self.file.as_mut().expect("rotated before");
         let needed = open.end + bytes.len() as u64;
@@ -132,12 +132,12 @@ impl Writer {
     }
 
     /// Truncates what a failed write may have left, so that its segment number can be reused.
-    fn undo_write(&mut self, cause: io::Error) -> PutError {
+    fn undo_write(&mut self, cause: io::Error) -> SegmentPutError {
         let open = self.file.as_mut().expect("written to");
         open.allocated = open.end;
         let path = open.path.clone();
         match open.file.set_len(open.end) {
-            Ok(()) => PutError::NotWritten(self.write_failed(&path, cause)),
+            Ok(()) => SegmentPutError::NotWritten(self.write_failed(&path, cause)),
             Err(error) => {
                 self.end(format!("a write failed ({cause}), and truncating the file afterwards failed too: {error}"))
             }
@@ -145,7 +145,7 @@ impl Writer {
     }
 
     /// Makes the written segment durable. Only then does `end` move past it.
-    fn sync(&mut self, written: u64) -> Result<(), PutError> {
+    fn sync(&mut self, written: u64) -> Result<(), SegmentPutError> {
         let open = self.file.as_mut().expect("written to");
         let clock = &self.shared.clock;
         let started = clock.monotonic();
@@ -173,7 +173,7 @@ impl Writer {
     }
 
     fn close(&mut self, seq: u64) -> Result<(), JournalError> {
-        let tombstone = Segment::tombstone(&self.id.ingester, self.id.epoch, seq);
+        let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, seq);
         self.put(seq, &tombstone)?;
         if let Some(open) = &self.file {
             let cut = open.file.set_len(open.end).and_then(|()| open.file.sync_all());
@@ -206,10 +206,10 @@ impl Writer {
         if deleted { folder::sync_folder(&self.folder) } else { Ok(()) }
     }
 
-    fn end(&mut self, reason: String) -> PutError {
+    fn end(&mut self, reason: String) -> SegmentPutError {
         let error = self.epoch_ended(reason.clone());
         self.ended = Some(reason);
-        PutError::Ended(error)
+        SegmentPutError::Ended(error)
     }
 
     fn epoch_ended(&self, reason: String) -> JournalError {

@@ -74,7 +74,7 @@ pub(super) async fn run(
 
 fn enqueue(fair_queue: &mut FairQueue<PendingPush>, waiting: PendingPush) {
     let tenant = waiting.entry.tenant.clone();
-    let bytes = waiting.entry.bytes();
+    let bytes = waiting.entry.encoded_bytes();
     fair_queue.push(&tenant, bytes, waiting);
 }
 
@@ -127,7 +127,7 @@ async fn gather(
 }
 
 async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
-    let bytes: usize = waiting.iter().map(|waiting| waiting.entry.bytes()).sum();
+    let bytes: usize = waiting.iter().map(|waiting| waiting.entry.encoded_bytes()).sum();
     // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are dropped, because
     // their only purpose is to force a segment to be written.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());

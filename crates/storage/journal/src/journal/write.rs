@@ -12,9 +12,9 @@ use ulid::Ulid;
 
 use super::apply::DurableEvent;
 use super::collect::Group;
-use super::{LateSegment, OpenEpoch, PendingPush, Shared};
+use super::{LateConfirmedSegment, OpenEpoch, PendingPush, Shared};
 use crate::JournalError;
-use crate::log::{LogId, LogStore, PutError};
+use crate::log::{LogId, LogStore, SegmentPutError};
 use crate::segment::PackedBody;
 
 /// Minimum time between attempts to begin a new log after a failed write.
@@ -90,18 +90,18 @@ impl Writer {
                 Ok(seq)
             }
             // The segment is certainly not stored, so the next group can use the same number.
-            Err(PutError::NotWritten(error)) => Err(error),
-            Err(PutError::Ended(error)) => {
+            Err(SegmentPutError::NotWritten(error)) => Err(error),
+            Err(SegmentPutError::Ended(error)) => {
                 let id = open.id.clone();
                 let last = *last;
                 self.end(id, last, &error);
                 Err(error)
             }
-            Err(PutError::TooLate(error)) => {
+            Err(SegmentPutError::TooLate(error)) => {
                 let id = open.id.clone();
                 let last = *last;
                 let entries = waiting.iter().map(|waiting| waiting.entry.clone()).collect();
-                *self.shared.late.lock() = Some(LateSegment { seq, entries });
+                *self.shared.late.lock() = Some(LateConfirmedSegment { seq, entries });
                 self.end(id, last, &error);
                 Err(error)
             }

@@ -22,7 +22,7 @@ fn corpus_entries() -> Vec<Vec<JournalEntry>> {
 fn segments() -> Vec<Vec<u8>> {
     let pack = |entries: Vec<JournalEntry>| PackedBody::pack("ingester-1", &entries).finish(EPOCH, 9).to_vec();
     let mut corpus: Vec<Vec<u8>> = corpus_entries().into_iter().map(pack).collect();
-    corpus.push(Segment::tombstone("ingester-1", EPOCH, 3).to_vec());
+    corpus.push(Segment::encode_tombstone("ingester-1", EPOCH, 3).to_vec());
     corpus
 }
 
@@ -44,7 +44,7 @@ fn repair_checksums(bytes: &mut [u8]) {
 fn check_read(segment: Segment) {
     let Segment { epoch, seq, ingester, tombstone, entries } = segment;
     let again = if tombstone {
-        Segment::tombstone(&ingester, epoch, seq)
+        Segment::encode_tombstone(&ingester, epoch, seq)
     } else {
         PackedBody::pack(&ingester, &entries).finish(epoch, seq)
     };
@@ -56,7 +56,7 @@ fn check_read(segment: Segment) {
 #[test]
 fn fuzz_segment() {
     let good: Vec<Segment> = segments().iter().map(|bytes| Segment::decode(bytes).unwrap()).collect();
-    fuzz::run("segment", &segments(), |bytes| {
+    fuzz::fuzz_with_mutations("segment", &segments(), |bytes| {
         let is_tombstone = Segment::is_tombstone(bytes);
         if let Ok(segment) = Segment::decode(bytes) {
             // The checksums match, so this must be one of the original segments, possibly followed by other bytes.
@@ -68,7 +68,7 @@ fn fuzz_segment() {
 
 #[test]
 fn fuzz_segment_with_checksums() {
-    fuzz::run("segment with checksums", &segments(), |bytes| {
+    fuzz::fuzz_with_mutations("segment with checksums", &segments(), |bytes| {
         let mut bytes = bytes.to_vec();
         repair_checksums(&mut bytes);
         if let Ok(segment) = Segment::decode(&bytes) {
@@ -85,7 +85,7 @@ fn fuzz_segment_body() {
         raw
     };
     let corpus: Vec<Vec<u8>> = corpus_entries().iter().map(body).collect();
-    fuzz::run("segment body", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("segment body", &corpus, |bytes| {
         let Ok((ingester, entries)) = (Body { bytes: Bytes::copy_from_slice(bytes) }).parse() else { return };
         let read: usize = entries.iter().flat_map(|entry| &entry.frames).map(Bytes::len).sum();
         assert!(read + ingester.len() <= bytes.len(), "frames are slices of the body, none twice");

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_journal::suite::{entry, replay, replay_entries, start};
+use flamelake_journal::suite::{replay, replay_entries, start_test_journal, text_entry};
 use flamelake_journal::{
-    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, OldEpoch, Segment, older_epochs, suite,
+    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, OldEpoch, Segment, open_older_epochs, suite,
 };
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, TokioClock};
@@ -20,38 +20,38 @@ fn store_on(bucket: &Bucket, clock: SharedClock) -> Arc<dyn LogStore> {
     Arc::new(ObjectLogStore::new(bucket.clone(), KEEP, clock, JournalMetrics::register(&Registry::new())))
 }
 
-fn faulty_bucket() -> (Bucket, Faults) {
-    let faults = Faults::default();
+fn faulty_bucket() -> (Bucket, StorageFaults) {
+    let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default()), faults)
+    (Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default()), faults)
 }
 
 #[tokio::test]
 async fn passes_the_suite_in_memory() {
     let bucket = Bucket::in_memory();
-    suite::run(|| async { store_on(&bucket, SystemClock::shared()) }).await;
+    suite::run_conformance_suite(|| async { store_on(&bucket, SystemClock::shared()) }).await;
 }
 
 #[tokio::test]
 async fn passes_the_suite_on_a_folder() {
     let dir = tempfile::tempdir().unwrap();
-    let bucket = Bucket::filesystem(dir.path(), "", BucketDeps::default()).unwrap();
-    suite::run(|| async { store_on(&bucket, SystemClock::shared()) }).await;
+    let bucket = Bucket::open_filesystem(dir.path(), "", BucketDeps::default()).unwrap();
+    suite::run_conformance_suite(|| async { store_on(&bucket, SystemClock::shared()) }).await;
 }
 
 #[tokio::test]
 async fn unclear_puts_are_resolved_without_gaps_or_repeats() {
-    for fault in [Fault::Fail, Fault::LoseAnswer, Fault::Conflict] {
+    for fault in [StorageFault::Fail, StorageFault::LoseAnswer, StorageFault::Conflict] {
         let (bucket, faults) = faulty_bucket();
         let store = store_on(&bucket, SystemClock::shared());
-        let (journal, head) = start(&store).await;
+        let (journal, head) = start_test_journal(&store).await;
         for number in 0..4 {
-            faults.next(Operation::Create, number % 3, fault.clone());
-            journal.append(entry("a", &format!("{number}"))).await.unwrap();
+            faults.inject_next(StorageOperation::Create, number % 3, fault.clone());
+            journal.append(text_entry("a", &format!("{number}"))).await.unwrap();
         }
-        let applied = head.applied();
+        let applied = head.applied_entries();
         assert_eq!(applied.iter().map(|(seq, _)| *seq).collect::<Vec<_>>(), [2, 3, 4, 5], "{fault:?}");
-        let epochs = older_epochs(&store, "one", None).await.unwrap();
+        let epochs = open_older_epochs(&store, "one", None).await.unwrap();
         assert_eq!(replay_entries(&epochs[0], 0).await, applied, "{fault:?}");
     }
 }
@@ -61,10 +61,10 @@ async fn unclear_puts_are_resolved_without_gaps_or_repeats() {
 async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     let (bucket, faults) = faulty_bucket();
     let store = store_on(&bucket, SystemClock::shared());
-    let (journal, _) = start(&store).await;
-    journal.append(entry("a", "mine")).await.unwrap();
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
-    faults.next(Operation::Create, usize::MAX, Fault::Conflict);
+    let (journal, _) = start_test_journal(&store).await;
+    journal.append(text_entry("a", "mine")).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
+    faults.inject_next(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
     let error = epochs[0].seal().await.unwrap_err();
     let expected = format!("log/{}/{:020}", epochs[0].log_name(), 3);
     let error = flamelake_runtime::format_error_chain(&error);
@@ -77,16 +77,16 @@ async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
 async fn an_owner_that_is_sealed_fails_what_waits_and_says_so() {
     let bucket = Bucket::in_memory();
     let store = store_on(&bucket, SystemClock::shared());
-    let (journal, head) = start(&store).await;
-    journal.append(entry("a", "mine")).await.unwrap();
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
+    let (journal, head) = start_test_journal(&store).await;
+    journal.append(text_entry("a", "mine")).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
     assert_eq!(epochs[0].seal().await.unwrap(), 2);
-    let error = journal.append(entry("a", "too late")).await.unwrap_err();
+    let error = journal.append(text_entry("a", "too late")).await.unwrap_err();
     assert!(matches!(error, JournalError::Sealed { .. }), "{error}");
-    assert!(matches!(journal.failed().await, JournalError::Sealed { .. }));
-    assert!(journal.append(entry("a", "still")).await.is_err());
-    assert_eq!(replay_entries(&epochs[0], 0).await, head.applied());
-    assert_eq!(head.applied(), [(2, entry("a", "mine"))]);
+    assert!(matches!(journal.wait_until_unwritable().await, JournalError::Sealed { .. }));
+    assert!(journal.append(text_entry("a", "still")).await.is_err());
+    assert_eq!(replay_entries(&epochs[0], 0).await, head.applied_entries());
+    assert_eq!(head.applied_entries(), [(2, text_entry("a", "mine"))]);
 }
 
 /// The owner pushes while several peers seal the log. Every peer must read exactly what was acknowledged.
@@ -95,15 +95,15 @@ async fn racing_sealers_agree_with_the_owner() {
     for round in 0..30 {
         let bucket = Bucket::in_memory();
         let store = store_on(&bucket, SystemClock::shared());
-        let (journal, head) = start(&store).await;
+        let (journal, head) = start_test_journal(&store).await;
         let journal = Arc::new(journal);
         let pusher = tokio::spawn({
             let journal = Arc::clone(&journal);
             async move {
                 let mut acknowledged = Vec::new();
                 for number in 0..50 {
-                    match journal.append(entry("a", &format!("{number}"))).await {
-                        Ok(seq) => acknowledged.push((seq, entry("a", &format!("{number}")))),
+                    match journal.append(text_entry("a", &format!("{number}"))).await {
+                        Ok(seq) => acknowledged.push((seq, text_entry("a", &format!("{number}")))),
                         Err(_) => break,
                     }
                 }
@@ -114,7 +114,7 @@ async fn racing_sealers_agree_with_the_owner() {
             let store = Arc::clone(&store);
             tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_micros(300 * (round + peer))).await;
-                let epochs = older_epochs(&store, "one", None).await.unwrap();
+                let epochs = open_older_epochs(&store, "one", None).await.unwrap();
                 replay_entries(&epochs[0], 0).await
             })
         });
@@ -123,7 +123,7 @@ async fn racing_sealers_agree_with_the_owner() {
         for seen in &seen {
             assert_eq!(*seen, acknowledged, "round {round}");
         }
-        assert_eq!(head.applied(), acknowledged);
+        assert_eq!(head.applied_entries(), acknowledged);
     }
 }
 
@@ -131,16 +131,16 @@ async fn racing_sealers_agree_with_the_owner() {
 async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     let bucket = Bucket::in_memory();
     let store = store_on(&bucket, SystemClock::shared());
-    let (journal, _) = start(&store).await;
+    let (journal, _) = start_test_journal(&store).await;
     for number in 0..6 {
-        journal.append(entry("a", &format!("{number}"))).await.unwrap();
+        journal.append(text_entry("a", &format!("{number}"))).await.unwrap();
     }
     let id = LogId::parse(&journal.log_name()).unwrap();
     let key = |seq: u64| format!("log/{}/{seq:020}", id.name());
     // Simulate a process that was suspended while sealing, when segment 2 was the highest. Its tombstone reuses the
     // number of a deleted segment, and must be ignored.
-    journal.delete_covered(4).await.unwrap();
-    bucket.put(&key(3), Segment::tombstone("one", id.epoch, 3)).await.unwrap();
+    journal.delete_flushed_segments(4).await.unwrap();
+    bucket.put(&key(3), Segment::encode_tombstone("one", id.epoch, 3)).await.unwrap();
     let epoch = OldEpoch::open(&store, id.clone()).await.unwrap();
     assert_eq!(epoch.seal().await.unwrap(), 7, "the void one does not count");
     let seqs: Vec<u64> = replay_entries(&epoch, 0).await.into_iter().map(|(seq, _)| seq).collect();
@@ -166,10 +166,16 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
         let id = LogId { ingester: "one".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
         for seq in 1..=segments {
             let key = format!("log/{}/{seq:020}", id.name());
-            bucket.put(&key, Segment::tombstone("one", id.epoch, seq)).await.unwrap();
+            bucket.put(&key, Segment::encode_tombstone("one", id.epoch, seq)).await.unwrap();
         }
-        faults.plan(Operation::Get, &format!("{:020}", 500), 0, stalls, Fault::Delay(500 * ROUND_TRIP));
-        faults.plan(Operation::Get, "", 0, 10_000, Fault::Delay(ROUND_TRIP));
+        faults.inject_for_keys(
+            StorageOperation::Get,
+            &format!("{:020}", 500),
+            0,
+            stalls,
+            StorageFault::Delay(500 * ROUND_TRIP),
+        );
+        faults.inject_for_keys(StorageOperation::Get, "", 0, 10_000, StorageFault::Delay(ROUND_TRIP));
         let clock = TokioClock::shared();
         let epoch = OldEpoch::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
         assert_eq!(futures::StreamExt::count(epoch.segments(0).await.unwrap()).await, 0, "tombstones hold no rows");
@@ -185,15 +191,15 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
 async fn a_broken_object_is_named() {
     let bucket = Bucket::in_memory();
     let store = store_on(&bucket, SystemClock::shared());
-    let (journal, _) = start(&store).await;
+    let (journal, _) = start_test_journal(&store).await;
     for number in 0..3 {
-        journal.append(entry("a", &format!("{number}"))).await.unwrap();
+        journal.append(text_entry("a", &format!("{number}"))).await.unwrap();
     }
     let key = format!("log/{}/{:020}", journal.log_name(), 3);
     let mut bytes = bucket.get(&key).await.unwrap().to_vec();
     bytes[50] ^= 1;
     bucket.put(&key, bytes.into()).await.unwrap();
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
     let found = replay(&epochs[0], 0).await;
     assert_eq!(found.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false, true]);
 }
@@ -202,19 +208,19 @@ async fn a_broken_object_is_named() {
 async fn a_put_after_a_long_sleep_does_not_count() {
     let bucket = Bucket::in_memory();
     let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-    let store = store_on(&bucket, clock.shared());
+    let store = store_on(&bucket, clock.to_shared_clock());
     let id = LogId { ingester: "one".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
     let log = store.create(&id).await.unwrap();
-    log.put(1, Segment::tombstone("one", id.epoch, 1)).await.unwrap();
+    log.put(1, Segment::encode_tombstone("one", id.epoch, 1)).await.unwrap();
     // After a long idle time, the owner first confirms the end of the log with a listing, so the put succeeds.
     clock.advance(KEEP);
-    log.put(2, Segment::tombstone("one", id.epoch, 2)).await.unwrap();
+    log.put(2, Segment::encode_tombstone("one", id.epoch, 2)).await.unwrap();
     // The chain no longer ends where the owner expects: another process took over and cleaned up.
     clock.advance(KEEP);
     bucket.delete(&format!("log/{}/{:020}", id.name(), 2)).await.unwrap();
     assert!(matches!(
-        log.put(3, Segment::tombstone("one", id.epoch, 3)).await,
-        Err(flamelake_journal::log::PutError::Ended(JournalError::Sealed { .. }))
+        log.put(3, Segment::encode_tombstone("one", id.epoch, 3)).await,
+        Err(flamelake_journal::log::SegmentPutError::Ended(JournalError::Sealed { .. }))
     ));
 }
 
@@ -224,14 +230,14 @@ async fn a_tombstone_outlives_its_log() {
     // The in-memory store timestamps objects with the system clock.
     let clock = FakeClock::at_unix_nanos(flamelake_runtime::clock::Clock::unix_nanos(&*SystemClock::shared()));
     let store = store_on(&bucket, SystemClock::shared());
-    let (journal, _) = start(&store).await;
-    journal.append(entry("a", "x")).await.unwrap();
+    let (journal, _) = start_test_journal(&store).await;
+    journal.append(text_entry("a", "x")).await.unwrap();
     journal.close().await;
-    let store = store_on(&bucket, clock.shared());
-    let epochs = older_epochs(&store, "one", None).await.unwrap();
+    let store = store_on(&bucket, clock.to_shared_clock());
+    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
     assert!(!epochs[0].delete().await.unwrap());
     assert_eq!(bucket.list("log/").await.unwrap().len(), 1, "the tombstone");
     clock.advance(KEEP + Duration::from_secs(60));
     assert!(epochs[0].delete().await.unwrap());
-    assert!(older_epochs(&store, "one", None).await.unwrap().is_empty());
+    assert!(open_older_epochs(&store, "one", None).await.unwrap().is_empty());
 }

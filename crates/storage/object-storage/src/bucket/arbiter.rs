@@ -33,7 +33,7 @@ const ATTEMPTS_MAX: usize = 8;
 /// Decides which of several writers may create an object, for stores without conditional creates. A *name* is the key
 /// to create, and its *holder* is the key of the winner's staged object.
 #[async_trait]
-pub trait Arbiter: fmt::Debug + Send + Sync {
+pub trait CreateArbiter: fmt::Debug + Send + Sync {
     /// Assigns the key `name` to the staged object `holder`, unless it is already assigned. Returns the staged object that has the key now.
     /// After an error, the assignment may or may not have been made.
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError>;
@@ -51,7 +51,7 @@ pub type ArbiterError = Box<dyn Error + Send + Sync>;
 impl Bucket {
     pub(crate) async fn create_by_arbiter(
         &self,
-        arbiter: &dyn Arbiter,
+        arbiter: &dyn CreateArbiter,
         key: &str,
         bytes: Bytes,
     ) -> Result<PutOutcome, StorageError> {
@@ -114,8 +114,8 @@ impl Bucket {
     }
 
     /// Cleans up once the object `key` exists: removes the key's assignment from the arbiter, and deletes the temporary object `holder`. If
-    /// this fails, [`sweep_arbiter`](Self::sweep_arbiter) does it later.
-    async fn release_and_clean_up(&self, arbiter: &dyn Arbiter, key: &str, holder: &str) {
+    /// this fails, [`clean_up_unfinished_creates`](Self::clean_up_unfinished_creates) does it later.
+    async fn release_and_clean_up(&self, arbiter: &dyn CreateArbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
             Err(error) => tracing::debug!(
@@ -144,7 +144,7 @@ impl Bucket {
     /// exist, and deletes temporary (staged) objects older than `grace`. Returns these two counts. Does nothing if the bucket has no
     /// arbiter.
     #[boxed]
-    pub async fn sweep_arbiter(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
+    pub async fn clean_up_unfinished_creates(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let mut names = 0;

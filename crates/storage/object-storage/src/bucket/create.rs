@@ -64,17 +64,17 @@ mod tests {
     use object_store::memory::InMemory;
 
     use super::*;
-    use crate::faulty::{Fault, Faults, FaultyStore, Operation};
+    use crate::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
     use crate::{BucketDeps, RetryPolicy};
 
     #[tokio::test(start_paused = true)]
     async fn a_conflict_counts_only_if_the_object_exists() {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::default(), BucketDeps::default());
-        faults.next(Operation::Create, 7, Fault::Conflict);
+        faults.inject_next(StorageOperation::Create, 7, StorageFault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "first".into()).await.unwrap(), PutOutcome::Created);
-        faults.next(Operation::Create, usize::MAX, Fault::Conflict);
+        faults.inject_next(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "second".into()).await.unwrap(), PutOutcome::AlreadyExists);
         assert_eq!(bucket.get("a").await.unwrap(), "first");
         let error = format_error_chain(&bucket.put_if_absent("b", "never".into()).await.unwrap_err());

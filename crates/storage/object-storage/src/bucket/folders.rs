@@ -109,7 +109,7 @@ mod tests {
     async fn a_folder_goes_with_its_last_object() {
         let folder = tempfile::tempdir().unwrap();
         let store = Hierarchical(Arc::new(LocalFileSystem::new_with_prefix(folder.path()).unwrap()));
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
         let bucket = bucket.with_possible_folders();
         bucket.probe_put_if_absent().await.unwrap();
         let keys = ["tenants/a/blocks/1/x", "tenants/a/catalog/1", "tenants/b/blocks/1/x"].map(str::to_owned);

@@ -113,15 +113,15 @@ impl LocalCache {
 
     /// Removes expired pages periodically. Runs until it is dropped.
     #[boxed]
-    pub async fn run(self) {
+    pub async fn run_expiry_loop(self) {
         loop {
             self.inner.clock.sleep(SWEEP_EVERY).await;
-            self.sweep().await;
+            self.remove_expired_pages().await;
         }
     }
 
     /// Removes expired pages.
-    pub async fn sweep(&self) {
+    pub async fn remove_expired_pages(&self) {
         let inner = Arc::clone(&self.inner);
         let swept = spawn_blocking(move || {
             let now_ms = inner.now_ms();
@@ -326,7 +326,7 @@ mod tests {
 
     use super::*;
     use crate::bucket::BucketDeps;
-    use crate::faulty::{Fault, Faults, FaultyStore, Operation};
+    use crate::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
     use crate::retry::RetryPolicy;
 
     const KEY: &str = "a/blocks/1/samples.parquet";
@@ -334,7 +334,7 @@ mod tests {
 
     struct World {
         folder: tempfile::TempDir,
-        faults: Faults,
+        faults: StorageFaults,
         clock: FakeClock,
         bucket: Bucket,
         content: Bytes,
@@ -343,9 +343,9 @@ mod tests {
     impl World {
         /// Creates a bucket with one object that is slightly larger than two pages.
         async fn new() -> Self {
-            let faults = Faults::default();
+            let faults = StorageFaults::default();
             let store = FaultyStore::new(Arc::new(object_store::memory::InMemory::new()), faults.clone());
-            let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
+            let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
             let content: Bytes = (0..2 * PAGE_BYTES + 10).map(|at| (at % 251) as u8).collect::<Vec<_>>().into();
             bucket.put(KEY, content.clone()).await.unwrap();
             let folder = tempfile::tempdir().unwrap();
@@ -355,14 +355,14 @@ mod tests {
 
         fn open(&self, bytes_max: u64) -> io::Result<LocalCache> {
             let config = LocalCacheConfig { dir: self.folder.path().join("cache"), bytes_max, age_max: HOUR };
-            LocalCache::open(&config, self.clock.shared(), &Registry::new())
+            LocalCache::open(&config, self.clock.to_shared_clock(), &Registry::new())
         }
 
         /// Reads through the cache, and returns whether the bucket was needed.
         async fn needs_bucket(&self, cache: &LocalCache, range: Range<u64>) -> bool {
             let expected = self.content.slice(range.start as usize..range.end as usize);
             let bucket = self.bucket.clone().with_local_cache(cache.clone());
-            self.faults.plan(Operation::Get, KEY, 0, 1000, Fault::Fail);
+            self.faults.inject_for_keys(StorageOperation::Get, KEY, 0, 1000, StorageFault::Fail);
             let size = self.content.len() as u64;
             let without = bucket.get_immutable_ranges(KEY, size, std::slice::from_ref(&range)).await;
             self.faults.clear();
@@ -414,7 +414,7 @@ mod tests {
         world.clock.advance(HOUR / 2);
         assert!(!world.needs_bucket(&cache, 0..10).await);
         world.clock.advance(HOUR);
-        cache.sweep().await;
+        cache.remove_expired_pages().await;
         assert!(world.files().is_empty());
         assert!(world.needs_bucket(&cache, 0..10).await);
     }

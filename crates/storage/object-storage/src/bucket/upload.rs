@@ -16,19 +16,19 @@ const PARTS_IN_FLIGHT_MAX: usize = 2;
 
 /// Uploads the parts of one object, in order. If it is dropped without [`finish`](Self::finish) or [`abort`](Self::abort), the store may
 /// keep the parts invisibly until its lifecycle rule for incomplete uploads removes them.
-pub struct Upload {
+pub struct ObjectUpload {
     bucket: Bucket,
     key: String,
     parts: WriteMultipart,
 }
 
-impl fmt::Debug for Upload {
+impl fmt::Debug for ObjectUpload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Upload").field("bucket", &self.bucket).field("key", &self.key).finish_non_exhaustive()
     }
 }
 
-impl Upload {
+impl ObjectUpload {
     pub(crate) fn new(bucket: Bucket, key: &str, upload: Box<dyn MultipartUpload>) -> Self {
         Self { bucket, key: key.to_owned(), parts: WriteMultipart::new_with_chunk_size(upload, PART_BYTES) }
     }

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use flamelake_config::FromText;
 
-use super::{Fault, Faults, Operation, Plan, When};
+use super::{Plan, StorageFault, StorageFaults, StorageOperation, When};
 
-impl Faults {
+impl StorageFaults {
     /// Parses a schedule. `seed` makes the `chance` rules reproducible.
     pub fn parse(text: &str, seed: u64) -> Result<Self, String> {
         let faults = Self::with_seed(seed);
@@ -43,8 +43,8 @@ fn parse_rule(rule: &str) -> Result<Plan, String> {
     })
 }
 
-fn operations(name: &str) -> Result<Vec<Operation>, String> {
-    use Operation::{Create, Delete, Get, List, Put};
+fn operations(name: &str) -> Result<Vec<StorageOperation>, String> {
+    use StorageOperation::{Create, Delete, Get, List, Put};
     Ok(match name {
         "get" => vec![Get],
         "put" => vec![Put],
@@ -61,19 +61,19 @@ fn operations(name: &str) -> Result<Vec<Operation>, String> {
     })
 }
 
-fn parse_fault(name: &str) -> Result<Fault, String> {
+fn parse_fault(name: &str) -> Result<StorageFault, String> {
     Ok(match name.split_once(':') {
         Some(("delay", time)) => {
-            Fault::Delay(Duration::from_text(time).ok_or_else(|| format!("{time:?} is not a valid duration"))?)
+            StorageFault::Delay(Duration::from_text(time).ok_or_else(|| format!("{time:?} is not a valid duration"))?)
         }
-        None if name == "fail" => Fault::Fail,
-        None if name == "lose-answer" => Fault::LoseAnswer,
-        None if name == "conflict" => Fault::Conflict,
-        None if name == "out-of-space" => Fault::OutOfSpace,
-        None if name == "hang" => Fault::Hang,
-        None if name == "panic" => Fault::Panic,
-        None if name == "abort-before" => Fault::AbortBefore,
-        None if name == "abort-after" => Fault::AbortAfter,
+        None if name == "fail" => StorageFault::Fail,
+        None if name == "lose-answer" => StorageFault::LoseAnswer,
+        None if name == "conflict" => StorageFault::Conflict,
+        None if name == "out-of-space" => StorageFault::OutOfSpace,
+        None if name == "hang" => StorageFault::Hang,
+        None if name == "panic" => StorageFault::Panic,
+        None if name == "abort-before" => StorageFault::AbortBefore,
+        None if name == "abort-after" => StorageFault::AbortAfter,
         _ => {
             return Err(format!(
                 "unknown fault {name:?}: use fail, lose-answer, conflict, out-of-space, hang, delay:<duration>, panic, abort-before or abort-after"
@@ -98,11 +98,11 @@ mod tests {
     use super::*;
 
     /// Checks the effect of a schedule on a sequence of requests, with one letter per request: `.` no fault, `f` fail, `d` delay, `D` both.
-    fn check(schedule: &str, requests: &[(Operation, &str)], expected: &str) {
-        let faults = Faults::parse(schedule, 7).unwrap();
+    fn check(schedule: &str, requests: &[(StorageOperation, &str)], expected: &str) {
+        let faults = StorageFaults::parse(schedule, 7).unwrap();
         let matched = requests.iter().map(|(operation, key)| match faults.take(*operation, key) {
             (Duration::ZERO, None) => '.',
-            (Duration::ZERO, Some(Fault::Fail)) => 'f',
+            (Duration::ZERO, Some(StorageFault::Fail)) => 'f',
             (_, None) => 'd',
             (_, Some(_)) => 'D',
         });
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn rules_meet_what_they_name() {
-        use Operation::{Create, Get, Put};
+        use StorageOperation::{Create, Get, Put};
         let puts = [(Put, "a/x"), (Put, "a/y"), (Get, "a/x"), (Put, "a/x"), (Create, "a/x"), (Put, "a/x")];
         check("", &puts, "......");
         check("put x fail", &puts, "f..f.f");
@@ -126,8 +126,8 @@ mod tests {
     #[test]
     fn a_seed_repeats_itself() {
         let run = |seed| {
-            let faults = Faults::parse("any * fail chance:50", seed).unwrap();
-            (0..64).map(|_| faults.take(Operation::Get, "k").1.is_some()).collect::<Vec<_>>()
+            let faults = StorageFaults::parse("any * fail chance:50", seed).unwrap();
+            (0..64).map(|_| faults.take(StorageOperation::Get, "k").1.is_some()).collect::<Vec<_>>()
         };
         assert_eq!(run(1), run(1));
         assert_ne!(run(1), run(2));
@@ -137,7 +137,7 @@ mod tests {
     fn mistakes_are_named() {
         for wrong in ["put x", "push x fail", "put x explode", "put x fail nth:0", "put x delay:soon", "put x fail now"]
         {
-            let error = Faults::parse(wrong, 0).unwrap_err();
+            let error = StorageFaults::parse(wrong, 0).unwrap_err();
             assert!(error.contains(wrong), "{error}");
         }
     }

@@ -9,16 +9,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_config::Secret;
-use flamelake_object_storage::faulty::{Faults, FaultyStore};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::suite::{self, OverwritingStore};
 use flamelake_object_storage::{
-    Arbiter, ArbiterError, Bucket, BucketDeps, PutOutcome, RetryPolicy, S3Config, StorageConfig,
+    ArbiterError, Bucket, BucketDeps, CreateArbiter, PutOutcome, RetryPolicy, S3Config, StorageConfig,
 };
-use flamelake_ring::{EtcdConfig, EtcdNames, RingConfig};
+use flamelake_ring::{EtcdConfig, EtcdNameRegistry, RingConfig};
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::Etcd;
+use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
-use flamelake_testkit::s3_without_create::S3WithoutCreate;
+use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
 use futures::future::join_all;
 use parking_lot::Mutex;
 
@@ -29,7 +29,7 @@ const NAME: &str = "log/a/1";
 struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
 
 #[async_trait]
-impl Arbiter for MemoryArbiter {
+impl CreateArbiter for MemoryArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         Ok(self.0.lock().entry(name.to_owned()).or_insert_with(|| holder.to_owned()).clone())
     }
@@ -84,7 +84,7 @@ impl StallingArbiter {
 }
 
 #[async_trait]
-impl Arbiter for StallingArbiter {
+impl CreateArbiter for StallingArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
         self.around(self.names.bind(name, holder)).await
     }
@@ -107,16 +107,16 @@ struct World {
 
 impl World {
     fn process(&self, stall: Stall, pause: Duration) -> Bucket {
-        let faults = Faults::default();
+        let faults = StorageFaults::default();
         let store = Arc::clone(&self.store) as Arc<dyn object_store::ObjectStore>;
         let store: Arc<dyn object_store::ObjectStore> = match stall {
             Stall::Store(nth) => {
                 let rule = format!("any * delay:{}s nth:{nth}", pause.as_secs());
-                Arc::new(FaultyStore::new(store, Faults::parse(&rule, 0).unwrap()))
+                Arc::new(FaultyStore::new(store, StorageFaults::parse(&rule, 0).unwrap()))
             }
             _ => Arc::new(FaultyStore::new(store, faults)),
         };
-        let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1_000_000), ..RetryPolicy::once() };
+        let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1_000_000), ..RetryPolicy::single_attempt() };
         let names = StallingArbiter { names: Arc::clone(&self.names), stall, calls: AtomicUsize::new(0), pause };
         Bucket::from_store(store, policy, BucketDeps::default()).with_arbiter(Arc::new(names))
     }
@@ -137,7 +137,7 @@ impl World {
         let bucket = self.process(Stall::None, Duration::ZERO);
         // Object timestamps are in milliseconds of the system clock. After this pause, all objects are older than now.
         std::thread::sleep(Duration::from_millis(2));
-        bucket.sweep_arbiter(Duration::ZERO).await.unwrap();
+        bucket.clean_up_unfinished_creates(Duration::ZERO).await.unwrap();
         let left: Vec<String> = bucket.list("").await.unwrap().into_iter().map(|entry| entry.key).collect();
         assert_eq!(left, [NAME], "{context:?}");
         assert!(self.names.0.lock().is_empty(), "{context:?}");
@@ -156,9 +156,9 @@ fn won(outcome: Option<PutOutcome>) -> bool {
 #[tokio::test(start_paused = true)]
 async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
     let store = Arc::new(OverwritingStore::default());
-    let bucket = Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
+    let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
-    suite::run(&bucket.with_arbiter(Arc::new(MemoryArbiter::default()))).await;
+    suite::run_conformance_suite(&bucket.with_arbiter(Arc::new(MemoryArbiter::default()))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -220,12 +220,12 @@ async fn a_name_bound_to_bytes_that_are_gone_is_free() {
 
 /// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNames);
+struct EtcdArbiter(EtcdNameRegistry);
 
 #[async_trait]
-impl Arbiter for EtcdArbiter {
+impl CreateArbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
-        Ok(self.0.bind(name, holder).await?)
+        Ok(self.0.claim_name(name, holder).await?)
     }
 
     async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {
@@ -237,10 +237,10 @@ impl Arbiter for EtcdArbiter {
     }
 }
 
-fn names(etcd: &Etcd) -> Arc<dyn Arbiter> {
+fn names(etcd: &EtcdProcess) -> Arc<dyn CreateArbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(EtcdArbiter(EtcdNames::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdNameRegistry::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
@@ -261,11 +261,11 @@ fn bucket(endpoint: &str, prefix: &str) -> Bucket {
 async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     let folder = tempfile::tempdir().unwrap();
     let Some(s3) = S3Server::start("arbiter", folder.path()).unwrap() else { return };
-    let Some(etcd) = Etcd::start("arbiter") else { return };
-    let proxy = S3WithoutCreate::before(&s3.endpoint()).unwrap();
+    let Some(etcd) = EtcdProcess::start("arbiter") else { return };
+    let proxy = S3ProxyWithoutConditionalCreate::start_in_front_of(&s3.endpoint()).unwrap();
     let refused = bucket(proxy.endpoint(), "").probe_put_if_absent().await.unwrap_err().to_string();
     assert!(refused.contains("more than one create") && refused.contains("set log.arbiter: etcd"), "{refused}");
-    suite::run(&bucket(proxy.endpoint(), "deep").with_arbiter(names(&etcd))).await;
+    suite::run_conformance_suite(&bucket(proxy.endpoint(), "deep").with_arbiter(names(&etcd))).await;
 
     // Use separate clients, as separate processes would.
     let processes: Vec<Bucket> = (0..6).map(|_| bucket(proxy.endpoint(), "race").with_arbiter(names(&etcd))).collect();
@@ -282,5 +282,5 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
         assert!(winners.is_empty() || winners == [stored[0]], "round {round}: {winners:?}, {} is stored", stored[0]);
     }
     assert!(processes[0].list("arbiter/").await.unwrap().is_empty());
-    assert_eq!(processes[0].sweep_arbiter(Duration::ZERO).await.unwrap(), (0, 0), "no name is left");
+    assert_eq!(processes[0].clean_up_unfinished_creates(Duration::ZERO).await.unwrap(), (0, 0), "no name is left");
 }

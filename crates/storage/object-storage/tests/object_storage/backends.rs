@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, HasErrorCode};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite};
 use object_store::memory::InMemory;
 
 #[tokio::test]
 async fn memory_passes_the_suite() {
-    suite::run(&Bucket::in_memory()).await;
+    suite::run_conformance_suite(&Bucket::in_memory()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_passes_the_suite() {
     let dir = tempfile::tempdir().unwrap();
-    suite::run(&Bucket::filesystem(dir.path(), "", BucketDeps::default()).unwrap()).await;
+    suite::run_conformance_suite(&Bucket::open_filesystem(dir.path(), "", BucketDeps::default()).unwrap()).await;
 }
 
 #[tokio::test]
@@ -26,12 +26,12 @@ async fn a_prefix_is_invisible() {
     let mut config = StorageConfig { prefix: "/deep/er/".to_owned(), ..StorageConfig::default() };
     config.filesystem.dir = dir.path().join("new").display().to_string();
     let bucket = Bucket::open(&config, BucketDeps::default()).unwrap();
-    suite::run(&bucket).await;
+    suite::run_conformance_suite(&bucket).await;
     assert!(dir.path().join("new/deep/er/a/one").exists());
 }
 
-fn faulty(policy: RetryPolicy) -> (Bucket, Faults) {
-    let faults = Faults::default();
+fn faulty(policy: RetryPolicy) -> (Bucket, StorageFaults) {
+    let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
     (Bucket::from_store(Arc::new(store), policy, BucketDeps::default()), faults)
 }
@@ -50,9 +50,9 @@ fn quick(attempts_max: u32) -> RetryPolicy {
 #[tokio::test]
 async fn transient_faults_are_retried_and_bounded() {
     let (bucket, faults) = faulty(quick(3));
-    faults.next(Operation::Put, 2, Fault::Fail);
+    faults.inject_next(StorageOperation::Put, 2, StorageFault::Fail);
     bucket.put("a", Bytes::from_static(b"x")).await.unwrap();
-    faults.next(Operation::Get, 3, Fault::Fail);
+    faults.inject_next(StorageOperation::Get, 3, StorageFault::Fail);
     let error = bucket.get("a").await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unavailable);
     assert_eq!(bucket.get("a").await.unwrap(), "x");
@@ -61,7 +61,7 @@ async fn transient_faults_are_retried_and_bounded() {
 #[tokio::test]
 async fn a_lost_answer_shows_as_already_exists() {
     let (bucket, faults) = faulty(quick(3));
-    faults.next(Operation::Create, 1, Fault::LoseAnswer);
+    faults.inject_next(StorageOperation::Create, 1, StorageFault::LoseAnswer);
     assert_eq!(bucket.put_if_absent("a", Bytes::from_static(b"x")).await.unwrap(), PutOutcome::AlreadyExists);
     assert_eq!(bucket.get("a").await.unwrap(), "x");
 }
@@ -69,14 +69,14 @@ async fn a_lost_answer_shows_as_already_exists() {
 #[tokio::test]
 async fn a_hanging_store_times_out() {
     let (bucket, faults) = faulty(quick(1));
-    faults.next(Operation::Get, 1, Fault::Hang);
+    faults.inject_next(StorageOperation::Get, 1, StorageFault::Hang);
     assert!(matches!(bucket.get("a").await, Err(StorageError::TimedOut { operation: "get", .. })));
 }
 
 #[tokio::test]
 async fn a_full_disk_is_said_so_and_not_retried() {
     let (bucket, faults) = faulty(quick(3));
-    faults.next(Operation::Create, 1, Fault::OutOfSpace);
+    faults.inject_next(StorageOperation::Create, 1, StorageFault::OutOfSpace);
     let error = bucket.put_if_absent("a", Bytes::new()).await.unwrap_err();
     assert!(matches!(error, StorageError::OutOfSpace { .. }));
     assert_eq!(error.code(), ErrorCode::ResourceExhausted);
@@ -96,9 +96,9 @@ async fn a_store_that_overwrites_is_refused_with_a_remedy() {
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
 async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
-    let (bucket, faults) = faulty(RetryPolicy::once());
+    let (bucket, faults) = faulty(RetryPolicy::single_attempt());
     bucket.put("large", vec![0; 64 << 20].into()).await.unwrap();
-    faults.plan(Operation::Get, "", 0, 1_000, Fault::Delay(Duration::from_millis(30)));
+    faults.inject_for_keys(StorageOperation::Get, "", 0, 1_000, StorageFault::Delay(Duration::from_millis(30)));
     let ranges: Vec<_> = (0..64).map(|mib| mib << 20..(mib << 20) + 1).collect();
     let rounds = async || {
         let started = tokio::time::Instant::now();
@@ -113,6 +113,9 @@ async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
 fn small_gaps_count_as_transferred_except_on_a_disk() {
     let dir = tempfile::tempdir().unwrap();
     let ranges = [0..10, 90..100, 9_000_000..9_000_005];
-    assert_eq!(Bucket::in_memory().bytes_to_get(&ranges), 105);
-    assert_eq!(Bucket::filesystem(dir.path(), "", BucketDeps::default()).unwrap().bytes_to_get(&ranges), 25);
+    assert_eq!(Bucket::in_memory().bytes_fetched_for_ranges(&ranges), 105);
+    assert_eq!(
+        Bucket::open_filesystem(dir.path(), "", BucketDeps::default()).unwrap().bytes_fetched_for_ranges(&ranges),
+        25
+    );
 }

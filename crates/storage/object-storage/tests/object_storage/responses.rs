@@ -116,7 +116,7 @@ fn federated(url: &str, credentials: &Value, clock: &FakeClock) -> Result<Bucket
     config.gcs.bucket_name = "b".to_owned();
     config.gcs.endpoint = url.to_owned();
     config.gcs.service_account = Secret::new(account.to_string());
-    Bucket::open(&config, BucketDeps { clock: clock.shared(), ..BucketDeps::default() })
+    Bucket::open(&config, BucketDeps { clock: clock.to_shared_clock(), ..BucketDeps::default() })
 }
 
 /// The requests and responses follow <https://google.aip.dev/auth/4117>.

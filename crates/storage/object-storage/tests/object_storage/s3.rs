@@ -25,7 +25,7 @@ async fn passes_the_suite() {
     let folder = tempfile::tempdir().unwrap();
     let Some(server) = S3Server::start("s3 passes_the_suite", folder.path()).unwrap() else { return };
     bucket(&server, "").probe_put_if_absent().await.unwrap();
-    suite::run(&bucket(&server, "below/a/prefix")).await;
+    suite::run_conformance_suite(&bucket(&server, "below/a/prefix")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

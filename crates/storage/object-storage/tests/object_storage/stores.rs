@@ -2,18 +2,18 @@
 //! the setting.
 
 use bytes::Bytes;
-use flamelake_config::{Flags, Secret, Section as _, Values};
+use flamelake_config::{ConfiguredValues, Flags, Secret, Section as _};
 use flamelake_object_storage::{Bucket, BucketDeps, S3Config, StorageConfig, StorageError, suite};
 use flamelake_runtime::format_error_chain;
-use flamelake_testkit::certificates::Authority;
+use flamelake_testkit::certificates::TestCertificateAuthority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
-use flamelake_testkit::stores::{Store, StoreKind};
+use flamelake_testkit::stores::{ObjectStoreKind, TestObjectStore};
 use futures::future::try_join_all;
 
 /// Opens the bucket of `store`. The flags `more` override those of the store.
-fn open(store: &Store, more: &[&str]) -> Bucket {
-    let flags: Vec<String> = store.flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
-    let mut values = Values::new(StorageConfig::keys());
+fn open(store: &TestObjectStore, more: &[&str]) -> Bucket {
+    let flags: Vec<String> = store.server_flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
+    let mut values = ConfiguredValues::new(StorageConfig::keys());
     values.add_flags(Flags::parse(&flags, &StorageConfig::keys()).unwrap()).unwrap();
     Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDeps::default()).unwrap()
 }
@@ -34,9 +34,9 @@ async fn check_missing_bucket(bucket: Bucket, code: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minio_passes_the_suite_and_names_wrong_settings() {
-    let Some(store) = Store::start("minio_passes_the_suite", StoreKind::Minio) else { return };
+    let Some(store) = TestObjectStore::start("minio_passes_the_suite", ObjectStoreKind::Minio) else { return };
     let bucket = open(&store, &[]);
-    suite::run(&bucket).await;
+    suite::run_conformance_suite(&bucket).await;
     assert!(!bucket.keeps_versions().await.unwrap());
     assert!(matches!(bucket.get("NoSuchBucket").await, Err(StorageError::NotFound { .. })), "a key is only a key");
 
@@ -45,15 +45,18 @@ async fn minio_passes_the_suite_and_names_wrong_settings() {
     check_refused(wrong_secret, "storage.s3.secret-access-key", "SignatureDoesNotMatch").await;
     let wrong_key = open(&store, &["storage.s3.access-key-id=wrong"]);
     check_refused(wrong_key, "storage.s3.access-key-id", "InvalidAccessKeyId").await;
-    let with_tls = store.flags().find(|flag| flag.contains("endpoint")).unwrap().replace("http:", "https:");
+    let with_tls = store.server_flags().find(|flag| flag.contains("endpoint")).unwrap().replace("http:", "https:");
     check_refused(open(&store, &[&with_tls, "storage.attempts-max=1"]), "with http://", "InvalidContentType").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minio_with_versioning_passes_the_suite() {
-    let Some(store) = Store::start("minio_with_versioning_passes_the_suite", StoreKind::MinioVersioned) else { return };
+    let Some(store) = TestObjectStore::start("minio_with_versioning_passes_the_suite", ObjectStoreKind::MinioVersioned)
+    else {
+        return;
+    };
     let bucket = open(&store, &["storage.prefix=below/a/prefix"]);
-    suite::run(&bucket).await;
+    suite::run_conformance_suite(&bucket).await;
     assert!(bucket.keeps_versions().await.unwrap());
 }
 
@@ -61,16 +64,19 @@ async fn minio_with_versioning_passes_the_suite() {
 /// checksum that MinIO has stored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_to_minio_with_object_lock_carry_a_checksum() {
-    let Some(store) = Store::start("uploads_to_minio_with_object_lock", StoreKind::MinioLocked) else { return };
+    let Some(store) = TestObjectStore::start("uploads_to_minio_with_object_lock", ObjectStoreKind::MinioLocked) else {
+        return;
+    };
     let bucket = open(&store, &[]);
-    suite::run(&bucket).await;
+    suite::run_conformance_suite(&bucket).await;
     bucket.put("whole", "a".into()).await.unwrap();
     bucket.put_if_absent("created", "a".into()).await.unwrap();
-    let mut upload = bucket.upload("in-parts").await.unwrap();
+    let mut upload = bucket.start_upload("in-parts").await.unwrap();
     upload.write(vec![7; 6 << 20].into()).await.unwrap();
     upload.finish().await.unwrap();
 
-    let flag = |key: &str| store.flags().find_map(|flag| flag.strip_prefix(&format!("storage.s3.{key}="))).unwrap();
+    let flag =
+        |key: &str| store.server_flags().find_map(|flag| flag.strip_prefix(&format!("storage.s3.{key}="))).unwrap();
     for key in ["whole", "created", "in-parts"] {
         let head = std::process::Command::new("curl")
             .args(["--silent", "--head", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3"])
@@ -86,9 +92,9 @@ async fn uploads_to_minio_with_object_lock_carry_a_checksum() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn azurite_passes_the_suite_and_names_wrong_settings() {
-    let Some(store) = Store::start("azurite_passes_the_suite", StoreKind::Azurite) else { return };
+    let Some(store) = TestObjectStore::start("azurite_passes_the_suite", ObjectStoreKind::Azurite) else { return };
     let bucket = open(&store, &[]);
-    suite::run(&bucket).await;
+    suite::run_conformance_suite(&bucket).await;
     assert!(!bucket.keeps_versions().await.unwrap());
 
     check_missing_bucket(open(&store, &["storage.azure.container-name=missing"]), "ContainerNotFound").await;
@@ -98,14 +104,15 @@ async fn azurite_passes_the_suite_and_names_wrong_settings() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_gcs_mock_passes_the_suite_and_names_wrong_settings() {
-    let Some(store) = Store::start("the_gcs_mock_passes_the_suite", StoreKind::GcsMock) else { return };
+    let Some(store) = TestObjectStore::start("the_gcs_mock_passes_the_suite", ObjectStoreKind::GcsMock) else { return };
     // The mock accepts one write per second to each key. Retries after its status 429 must not count as attempts.
     let bucket = open(&store, &["storage.attempts-max=1"]);
     let puts = try_join_all((0..3).map(|_| bucket.put("often/1", Bytes::new())));
-    tokio::join!(suite::run(&bucket), async { puts.await.unwrap() });
+    tokio::join!(suite::run_conformance_suite(&bucket), async { puts.await.unwrap() });
 
     check_missing_bucket(open(&store, &["storage.gcs.bucket-name=missing"]), "NoSuchBucket").await;
-    let stranger = store.flags().find(|flag| flag.contains("service-account")).unwrap().replace("flamelake@", "other@");
+    let stranger =
+        store.server_flags().find(|flag| flag.contains("service-account")).unwrap().replace("flamelake@", "other@");
     check_refused(open(&store, &[&stranger]), "check the credentials", "AccessDenied").await;
 }
 
@@ -113,7 +120,7 @@ async fn the_gcs_mock_passes_the_suite_and_names_wrong_settings() {
 async fn an_unknown_ca_and_a_store_that_is_down_are_named() {
     let who = "an_unknown_ca_and_a_store_that_is_down";
     let folder = tempfile::tempdir().unwrap();
-    let Some(authority) = Authority::new(who) else { return };
+    let Some(authority) = TestCertificateAuthority::new(who) else { return };
     let Some(mut server) = S3Server::start_with_tls(who, folder.path(), &authority).unwrap() else { return };
     let s3 = S3Config {
         endpoint: server.endpoint(),

@@ -2,11 +2,11 @@
 //! group).
 
 use flamelake_model::function_series::{
-    FUNCTION_POINTS_MAX, FunctionMatch, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries,
+    FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector, FunctionSeries, FunctionTotals, PartialFunctionSeries,
     TotalPoint,
 };
 use flamelake_model::function_sums::FunctionSums;
-use flamelake_model::top_k::FunctionFold;
+use flamelake_model::top_k::FunctionSumCalculator;
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 
@@ -94,13 +94,13 @@ impl FunctionSeriesBuilder {
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,
-        fold: &FunctionFold<'_>,
+        fold: &FunctionSumCalculator<'_>,
         symbols: &dyn SymbolSource,
-        wanted: &FunctionMatch,
+        wanted: &FunctionSelector,
     ) {
-        for &name in fold.found_names() {
+        for &name in fold.found_name_ids() {
             let function = self.function(name, symbols, wanted);
-            let [own, total] = fold.sums_of(name);
+            let [own, total] = fold.self_and_total_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
                 self.points.entry((group, function)).or_default().push((bucket, (own, total)));
                 self.count += 1;
@@ -126,7 +126,7 @@ impl FunctionSeriesBuilder {
         Ok(())
     }
 
-    fn function(&mut self, name: u32, symbols: &dyn SymbolSource, wanted: &FunctionMatch) -> u32 {
+    fn function(&mut self, name: u32, symbols: &dyn SymbolSource, wanted: &FunctionSelector) -> u32 {
         if self.function_of_name[name as usize] == UNKNOWN {
             let text = symbols.name(name);
             self.function_of_name[name as usize] = match self.functions.get(text) {

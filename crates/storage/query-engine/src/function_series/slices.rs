@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::ProfileRow;
-use flamelake_runtime::pause;
+use flamelake_runtime::yield_to_other_tasks;
 
 use super::Groups;
 use crate::bounds::check_function_points;
@@ -106,7 +106,7 @@ impl Slices {
             };
             source.profiles(partition.part, series, filter.from, filter.to, &mut sink).await?;
             check_function_points(cells.len())?;
-            pause().await;
+            yield_to_other_tasks().await;
         }
         Ok(Self::of(cells, by_bucket))
     }

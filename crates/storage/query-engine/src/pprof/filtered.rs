@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::stack_filter::{Granularity, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_pprof::{FunctionParts, PprofBuilder};
-use flamelake_runtime::pause;
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{FilteredSymbols, SymbolDetail, SymbolSource as _};
 
 use super::{SymbolTranslator, slot};
@@ -32,14 +32,14 @@ impl FilteredExport<'_> {
     pub(super) async fn add_to(
         &self,
         builder: &mut PprofBuilder,
-        charge: &mut Charge,
+        charge: &mut MemoryReservation,
         stats: &mut QueryStats,
     ) -> Result<(), SourceError> {
         let Self { source, partition, series_filter, filter, stacks } = *self;
         let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
         let tree = FilteredSymbols::new(&matcher);
-        let kept_locations = matcher.kept_locations();
+        let kept_locations = matcher.kept_locations_lister();
         let site = CallSite::resolve(&tree, &filter.call_site);
         let mut translator = SymbolTranslator::new(&*symbols, false);
         let mut of_names = Vec::new();
@@ -52,18 +52,18 @@ impl FilteredExport<'_> {
             for some in sums.chunks(STACKS_PER_CHARGE) {
                 for &(stack, sum) in some {
                     path.clear();
-                    if matches!(stacks.granularity, Granularity::Package | Granularity::File) {
+                    if matches!(stacks.granularity, FrameGranularity::Package | FrameGranularity::File) {
                         add_names(&tree, stack, &mut of_names, builder, &mut path);
                     } else {
                         kept_locations(stack, &mut path);
                         path.iter_mut()
-                            .for_each(|at| *at = translator.location_with(*at, || matcher.lines(*at), builder));
+                            .for_each(|at| *at = translator.location_with(*at, || matcher.kept_lines(*at), builder));
                     }
                     path.extend(&marks);
-                    builder.sample(&path, sum);
+                    builder.add_sample(&path, sum);
                 }
                 charge.set(builder.memory_bytes()).await;
-                pause().await;
+                yield_to_other_tasks().await;
             }
         }
         Ok(())
@@ -99,7 +99,7 @@ fn add_names(
     while node != 0 {
         let id = tree.function_node_name(node);
         let function = FunctionParts { name: tree.name(id), ..FunctionParts::default() };
-        path.push(*slot(known, id).get_or_insert_with(|| builder.location_of(function)));
+        path.push(*slot(known, id).get_or_insert_with(|| builder.intern_function_location(function)));
         node = tree.function_node_parent(node);
     }
 }

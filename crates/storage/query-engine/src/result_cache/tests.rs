@@ -87,7 +87,7 @@ fn values_belong_to_their_tenant_and_leave_with_it_or_after_an_idle_hour() {
     assert!(begin(&cache, "bank").get::<Value>(key).is_none());
     assert!(begin(&cache, "bank").insert(key, &Arc::new(Value(Vec::new()))));
     let shop = TenantId::parse("shop").unwrap();
-    cache.forget(&shop);
+    cache.forget_tenant(&shop);
     assert_eq!(cache.memory_bytes(), VALUE_BYTES);
     cache.begin_query(&shop, IDLE_MAX);
     assert_eq!(cache.memory_bytes(), VALUE_BYTES);

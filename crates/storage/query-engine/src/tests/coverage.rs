@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::{Coverage, CoverageQuery};
+use flamelake_model::coverage::{PushCoverage, PushCoverageQuery};
 use flamelake_model::empty_profile;
-use flamelake_model::process::{ProcessFilter, SampleLabels, fingerprint};
+use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
 
 use super::*;
 
@@ -15,14 +15,14 @@ fn pushes() -> Vec<TestProfile> {
         profile(1, 10, series("a", "cart"), &[("main;cart", 1)]),
         profile(1, 10, series("a", "export"), &[("main;export", 2)]),
         profile(2, 20, series("a", "cart"), &[("main;cart", 4)]),
-        profile(3, 30, empty_profile::mark(&series("a", "")), &[]),
+        profile(3, 30, empty_profile::to_empty_series_labels(&series("a", "")), &[]),
         profile(4, 10, series("b", "cart"), &[("main;cart", 8)]),
         profile(5, 10, labels("shop", HEAP, &[("pod", "c")]), &[("main", 16)]),
     ]
 }
 
-fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabels) -> Coverage {
-    let query = CoverageQuery {
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushCoverage {
+    let query = PushCoverageQuery {
         may_pool: true,
         selection: selection(selector, 0, 100),
         profile_ids: Vec::new(),
@@ -36,8 +36,8 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
     found
 }
 
-fn describe(coverage: &Coverage) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::ProcessCoverage| {
+fn describe(coverage: &PushCoverage) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::ProcessPushCoverage| {
         let sums = process
             .groups
             .iter()
@@ -47,8 +47,8 @@ fn describe(coverage: &Coverage) -> Vec<String> {
     coverage.processes.iter().map(line).collect()
 }
 
-fn handler() -> SampleLabels {
-    let mut labels = SampleLabels::default();
+fn handler() -> SampleLabelNames {
+    let mut labels = SampleLabelNames::default();
     labels.insert("shop", "handler");
     labels
 }
@@ -56,10 +56,10 @@ fn handler() -> SampleLabels {
 #[test]
 fn a_label_that_differs_within_a_push_is_reported_even_if_the_selector_hides_it() {
     for selector in ["{}", r#"{handler="export"}"#] {
-        let found = coverage(&pushes(), selector, &SampleLabels::default());
+        let found = coverage(&pushes(), selector, &SampleLabelNames::default());
         assert_eq!((found.new_sample_labels, found.processes), (handler(), Vec::new()), "{selector}");
     }
-    assert_eq!(describe(&coverage(&pushes(), r#"{pod="b"}"#, &SampleLabels::default())), ["b 1x cart=8"]);
+    assert_eq!(describe(&coverage(&pushes(), r#"{pod="b"}"#, &SampleLabelNames::default())), ["b 1x cart=8"]);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn every_push_of_a_process_counts_once_whichever_series_it_has() {
 
 #[test]
 fn a_filter_by_process_selects_pushes_by_time() {
-    let process = |pod: &str| fingerprint(&Labels::from_pairs([("service_name", "shop"), ("pod", pod)]));
+    let process = |pod: &str| fingerprint_process(&Labels::from_pairs([("service_name", "shop"), ("pod", pod)]));
     let tree = |ranges: &[(&str, i64, i64)]| {
         let ranges = ranges.iter().map(|&(pod, from, to)| (process(pod), vec![(from, to)])).collect();
         let processes = Some(Arc::new(ProcessFilter { sample_labels: handler(), ranges }));

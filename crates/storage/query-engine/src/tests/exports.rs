@@ -1,7 +1,7 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{Demand, GlobalTopK, TopKOutcome};
-use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, finish_encoded};
+use flamelake_model::top_k::{GlobalTopK, TopKOutcome, TopKRequest};
+use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, append_metadata_to_encoded};
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
 }
 
 fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopK<1>>) -> Vec<u8> {
-    let shown = top_k.map(|top_k| top_k.to_list().unwrap().into());
+    let shown = top_k.map(|top_k| top_k.to_shown_path_list().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
     match ask(source, &query).result {
@@ -56,10 +56,10 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
 }
 
 fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopK<1> {
-    let demand = Demand::first(max_nodes);
+    let demand = TopKRequest::for_first_round(max_nodes);
     let query =
         PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
-    let mut merger = Merger::new(&query, u64::MAX);
+    let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
         TopKOutcome::Exact(top_k) => top_k,
@@ -68,7 +68,7 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
 }
 
 fn expected(top_k: &GlobalTopK<1>) -> ExpectedTruncation {
-    ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() }
+    ExpectedTruncation { total: top_k.total(), threshold: top_k.smallest_shown_total(), nodes: top_k.node_count() }
 }
 
 proptest! {
@@ -107,7 +107,7 @@ proptest! {
         let partial = bytes.clone();
         let built = sum(std::iter::once(bytes.clone())).encode(Some(&meta));
         let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
-        if finish_encoded(&mut bytes, true, |_| meta.clone()) {
+        if append_metadata_to_encoded(&mut bytes, true, |_| meta.clone()) {
             prop_assert_eq!(decode(&bytes), decode(&built));
         } else {
             prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::FunctionRegex;
 
 use super::*;
 
-fn found(selection: Selection, text: &str, limit: usize) -> FunctionIndex {
+fn found(selection: Selection, text: &str, limit: usize) -> FunctionSearchResult {
     let functions = FunctionRegex::containing(text).unwrap();
-    let query = PartialQuery::Functions(FunctionIndexQuery { selection, functions, limit });
+    let query = PartialQuery::Functions(FunctionSearchQuery { selection, functions, limit });
     match ask(&fleet(), &query).result {
         PartialResult::Functions(index) => index,
         other => panic!("no functions: {other:?}"),
@@ -17,7 +17,7 @@ fn found(selection: Selection, text: &str, limit: usize) -> FunctionIndex {
 }
 
 /// Renders one line per function, listing its services with their profile types, files and times in milliseconds.
-fn lines(index: &FunctionIndex) -> Vec<String> {
+fn lines(index: &FunctionSearchResult) -> Vec<String> {
     let place = |(service, place): (&String, &FunctionOccurrence)| {
         let types: Vec<&str> = place.profile_types.iter().map(|id| id.split(':').next().unwrap()).collect();
         let files: Vec<&str> = place.files.iter().map(String::as_str).collect();

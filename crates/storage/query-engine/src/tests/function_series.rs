@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionMatch, FunctionRegex, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
+    FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
 };
 
 use super::*;
@@ -12,7 +12,7 @@ fn question(start: i64, end: i64, step_ms: i64, group_by: &[&str]) -> FunctionSe
     FunctionSeriesQuery {
         selection: selection("{}", start, end),
         filter: SampleFilter::default(),
-        functions: FunctionMatch::All,
+        functions: FunctionSelector::All,
         group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
         step_ms,
     }
@@ -89,16 +89,16 @@ fn stacks_lose_the_inner_frames_of_the_first_expression_that_leaves_one() {
     let tree = ask(&fleet, &PartialQuery::Tree { selection: selection("{}", 100, 100), filter }).result;
     let PartialResult::Tree(tree) = tree else { panic!("no tree: {tree:?}") };
     let expected = [("rt;a", 1), ("a;rt;b", 2), ("rt", 4), ("park;park", 8)];
-    assert_eq!(tree.stacks(), expected.map(|(stack, value)| (stack.to_owned(), value)).into());
+    assert_eq!(tree.folded_stacks(), expected.map(|(stack, value)| (stack.to_owned(), value)).into());
 }
 
 #[test]
 fn functions_are_chosen_by_name_and_totals_count_all() {
     let of = |functions| lines(&answer(&fleet(), FunctionSeriesQuery { functions, ..question(200, 200, 50, &[]) }));
     let names = ["leaf", "nope", "wor"].map(str::to_owned);
-    assert_eq!(of(FunctionMatch::Names(names.into())), ["/leaf 200=7/7", " 200=18"]);
-    assert_eq!(of(FunctionMatch::Names(BTreeSet::new())), [" 200=18"]);
-    let regex = FunctionMatch::Regex(FunctionRegex::new(".*or.*|m").unwrap());
+    assert_eq!(of(FunctionSelector::Names(names.into())), ["/leaf 200=7/7", " 200=18"]);
+    assert_eq!(of(FunctionSelector::Names(BTreeSet::new())), [" 200=18"]);
+    let regex = FunctionSelector::Regex(FunctionRegex::new(".*or.*|m").unwrap());
     assert_eq!(of(regex), ["/work 200=0/7", " 200=18"]);
 }
 
@@ -122,7 +122,7 @@ fn filters_restrict_functions_and_totals() {
 /// Computes the expected sums, stack by stack.
 fn brute_force(profiles: &[TestProfile], query: &FunctionSeriesQuery) -> Vec<String> {
     let start = query.selection.range.start().0;
-    let last = query.last_point().0;
+    let last = query.last_point_time().0;
     let step = query.step_ms;
     let mut functions: BTreeMap<(String, String), BTreeMap<i64, (i64, i64)>> = BTreeMap::new();
     let mut totals: BTreeMap<String, BTreeMap<i64, i64>> = BTreeMap::new();
@@ -163,11 +163,11 @@ fn takes(filter: &SampleFilter, sample: &TestSample) -> bool {
         && (filter.trace_ids.is_empty() || filter.trace_ids.contains(&sample.trace))
 }
 
-pub(super) fn any_functions() -> impl Strategy<Value = FunctionMatch> {
+pub(super) fn any_functions() -> impl Strategy<Value = FunctionSelector> {
     prop_oneof![
-        Just(FunctionMatch::All),
-        proptest::collection::btree_set("[a-e]", 0..3).prop_map(FunctionMatch::Names),
-        Just(FunctionMatch::Regex(FunctionRegex::new("[bc]").unwrap())),
+        Just(FunctionSelector::All),
+        proptest::collection::btree_set("[a-e]", 0..3).prop_map(FunctionSelector::Names),
+        Just(FunctionSelector::Regex(FunctionRegex::new("[bc]").unwrap())),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::stack_filter::StackFilter;
 
 use super::*;
@@ -54,7 +54,7 @@ proptest! {
         let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
         let total = |query: PartialQuery| -> i64 {
             match ask(&fleet, &query).result {
-                PartialResult::Tree(tree) => tree.stacks().values().sum(),
+                PartialResult::Tree(tree) => tree.folded_stacks().values().sum(),
                 PartialResult::Pprof(bytes) => <Profile as prost::Message>::decode(&bytes[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
                 PartialResult::TimeSeries(series) => series.iter().flat_map(|it| &it.points).map(|it| it.sum).sum(),
                 PartialResult::FunctionSeries(table) if table.functions.is_empty() => table.totals.iter().flat_map(|it| &it.points).map(|it| it.value).sum(),
@@ -65,8 +65,8 @@ proptest! {
         let chart = TimeSeriesQuery { filter: filter.clone(), ..series_query(0, 2_000, 500, &[]) };
         let export = PartialQuery::Pprof { selection: selection.clone(), filter: filter.clone(), go_pgo: None, shown: None };
         let graph = total(PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
-        let table = FunctionSeriesQuery { selection, filter, functions: FunctionMatch::All, group_by: Vec::new(), step_ms: 500 };
-        let totals = PartialQuery::FunctionSeries(FunctionSeriesQuery { functions: FunctionMatch::Names(Default::default()), ..table.clone() });
+        let table = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by: Vec::new(), step_ms: 500 };
+        let totals = PartialQuery::FunctionSeries(FunctionSeriesQuery { functions: FunctionSelector::Names(Default::default()), ..table.clone() });
         prop_assert_eq!([PartialQuery::TimeSeries(chart), export, PartialQuery::FunctionSeries(table), totals].map(total), [graph; 4]);
     }
 }

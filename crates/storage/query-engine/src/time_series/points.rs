@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::query::{PartialExemplar, PartialPoint};
+use flamelake_model::query::{ExemplarCandidate, PartialPoint};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 
@@ -63,11 +63,11 @@ impl GroupPoints {
 
     /// Returns the points in order of time. The labels of `group_by` are removed from the exemplars.
     pub(super) fn finish(mut self, grid: &TimeGrid, group_by: &[String]) -> Vec<PartialPoint> {
-        let mut exemplars: HashMap<u64, Vec<PartialExemplar>> = HashMap::new();
+        let mut exemplars: HashMap<u64, Vec<ExemplarCandidate>> = HashMap::new();
         for ((bucket, profile_id), candidate) in self.candidates {
             let timestamp = TimestampNs(candidate.time_ns).to_ms();
             let labels = without_annotations(&without_names(&candidate.labels, group_by));
-            let exemplar = PartialExemplar { timestamp, profile_id, value: candidate.value, labels };
+            let exemplar = ExemplarCandidate { timestamp, profile_id, value: candidate.value, labels };
             exemplars.entry(bucket).or_default().push(exemplar);
         }
         let mut of = |bucket| {

@@ -4,10 +4,10 @@
 
 use std::ops::Range;
 
-use flamelake_model::package::{Origin, Symbol};
-use flamelake_model::stack_filter::{Action, FOCUS_RULES_MAX, StackFilter};
+use flamelake_model::package::{CodeOrigin, FunctionSymbol};
+use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
 
-use crate::{LineView, SymbolSource, unnamed_frame};
+use crate::{LineView, SymbolSource, name_unsymbolised_frame};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
@@ -27,7 +27,7 @@ const TESTED: u32 = IGNORED << 6;
 
 /// Stands for the function id of a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
-/// Approximate number of rule evaluations in one call of [`LocationMatcher::advance`].
+/// Approximate number of rule evaluations in one call of [`LocationMatcher::match_next_batch`].
 const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
@@ -66,13 +66,14 @@ impl std::fmt::Debug for LocationMatcher<'_> {
 
 impl<'a> LocationMatcher<'a> {
     /// Estimated working memory per stack, over all steps of a filter.
-    pub const STACK_BYTES: usize = 64;
+    pub const WORKING_BYTES_PER_STACK: usize = 64;
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetail::Locations).
     pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service: &'a str) -> Self {
-        let unless =
-            |action: Action, flag: u32| if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag };
-        let given = TESTED | unless(Action::Show, SHOWN) | unless(Action::ShowFrom, STARTS);
+        let unless = |action: StackRuleAction, flag: u32| {
+            if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag }
+        };
+        let given = TESTED | unless(StackRuleAction::Show, SHOWN) | unless(StackRuleAction::ShowFrom, STARTS);
         let mut stacks = Vec::with_capacity(symbols.stack_count() as usize);
         stacks.push((0, 0));
 
@@ -80,7 +81,7 @@ impl<'a> LocationMatcher<'a> {
             symbols,
             filter,
             service,
-            needs_origins: filter.needs_origins(),
+            needs_origins: filter.needs_code_origins(),
             given,
             stacks,
             locations: Vec::new(),
@@ -91,7 +92,7 @@ impl<'a> LocationMatcher<'a> {
     }
 
     /// Matches the next batch of locations. Returns true if the caller must call it again.
-    pub fn advance(&mut self) -> bool {
+    pub fn match_next_batch(&mut self) -> bool {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);
@@ -148,37 +149,42 @@ impl<'a> LocationMatcher<'a> {
         }
         let binary = self.symbols.mapping(mapping).filename;
         if function == UNNAMED {
-            return self.test_rules(Symbol { name: &unnamed_frame(binary, address), file: "", binary });
+            return self.test_rules(FunctionSymbol {
+                name: &name_unsymbolised_frame(binary, address),
+                file: "",
+                binary,
+            });
         }
         let view = self.symbols.function(function);
-        let flags = self.test_rules(Symbol { name: view.name, file: view.filename, binary });
+        let flags = self.test_rules(FunctionSymbol { name: view.name, file: view.filename, binary });
         *slot(&mut self.functions, function) = (flags, mapping);
         flags
     }
 
-    fn test_rules(&mut self, symbol: Symbol<'_>) -> u32 {
+    fn test_rules(&mut self, symbol: FunctionSymbol<'_>) -> u32 {
         self.tests += self.filter.rules.len().max(1);
-        let origin = if self.needs_origins { self.filter.origin(self.service, symbol) } else { Origin::Own };
+        let origin =
+            if self.needs_origins { self.filter.classify_code_origin(self.service, symbol) } else { CodeOrigin::Own };
         let mut flags = self.given;
         let mut focus_rules = 0;
         for (action, frames) in &self.filter.rules {
-            focus_rules += u32::from(*action == Action::Focus);
+            focus_rules += u32::from(*action == StackRuleAction::Focus);
             flags |= match action {
-                Action::PruneFrom if frames.matches_for_pruning(symbol, origin) => PRUNES,
-                Action::PruneFrom | Action::AsOwn | Action::AsLibrary => 0,
+                StackRuleAction::PruneFrom if frames.matches_for_pruning(symbol, origin) => PRUNES,
+                StackRuleAction::PruneFrom | StackRuleAction::AsOwn | StackRuleAction::AsLibrary => 0,
                 _ if !frames.matches(symbol, origin) => 0,
-                Action::Focus => 1 << (focus_rules - 1),
-                Action::Ignore => IGNORED,
-                Action::Hide => HIDDEN,
-                Action::Show => SHOWN,
-                Action::ShowFrom => STARTS,
+                StackRuleAction::Focus => 1 << (focus_rules - 1),
+                StackRuleAction::Ignore => IGNORED,
+                StackRuleAction::Hide => HIDDEN,
+                StackRuleAction::Show => SHOWN,
+                StackRuleAction::ShowFrom => STARTS,
             };
         }
-        if self.filter.is_own_only && origin != Origin::Own { flags | HIDDEN } else { flags }
+        if self.filter.is_own_only && origin != CodeOrigin::Own { flags | HIDDEN } else { flags }
     }
 
     /// Returns the lines of a location that the filter keeps, innermost first.
-    pub fn lines(&self, location: u32) -> impl Iterator<Item = LineView> {
+    pub fn kept_lines(&self, location: u32) -> impl Iterator<Item = LineView> {
         self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
     }
 

@@ -1,6 +1,6 @@
 //! Step 2 of a stack filter: determines which stacks pass the filter, and where their visible part begins and ends.
 
-use flamelake_model::stack_filter::Action;
+use flamelake_model::stack_filter::StackRuleAction;
 
 use super::LocationMatcher;
 use super::locations::{IGNORED, PRUNES, STARTS};
@@ -29,7 +29,7 @@ impl LocationMatcher<'_> {
             stacks.push(MatchedStack { flags: above.flags | own, end });
         }
         // Reject each stack that is ignored, misses a `focus` rule, or has no visible part.
-        let focus_rules = self.filter.rules.iter().filter(|rule| rule.0 == Action::Focus).count();
+        let focus_rules = self.filter.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count();
         let required = STARTS | ((1 << focus_rules) - 1);
         stacks
             .iter_mut()
@@ -40,7 +40,7 @@ impl LocationMatcher<'_> {
 
     /// Returns a function that lists the locations of a stack that the filter keeps, leaf first. Call this only after
     /// [`advance`](Self::advance) has returned false.
-    pub fn kept_locations(&self) -> impl Fn(u32, &mut Vec<u32>) {
+    pub fn kept_locations_lister(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {
             let mut at = stacks[stack as usize].end as usize;

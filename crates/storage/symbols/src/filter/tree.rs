@@ -6,14 +6,14 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_model::package::Symbol;
-use flamelake_model::stack_filter::{Granularity, Position};
+use flamelake_model::package::FunctionSymbol;
+use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
 use flamelake_model::top_k::CallTrie;
 use foldhash::fast::RandomState;
 
 use super::LocationMatcher;
 use super::locations::{NAMED, STARTS, UNNAMED, slot};
-use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, unnamed_frame};
+use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, name_unsymbolised_frame};
 
 const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
@@ -26,7 +26,7 @@ pub struct FilteredSymbols {
 }
 
 impl FilteredSymbols {
-    /// Builds the filtered tree. Call this only after [`LocationMatcher::advance`] has returned false.
+    /// Builds the filtered tree. Call this only after [`LocationMatcher::match_next_batch`] has returned false.
     pub fn new(matcher: &LocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is
@@ -36,7 +36,7 @@ impl FilteredSymbols {
             is_needed[stacks[at].end as usize] = true;
             is_needed[matcher.stacks[at].0 as usize] |= is_needed[at];
         }
-        let joins_repeats = matches!(matcher.filter.granularity, Granularity::Package | Granularity::File);
+        let joins_repeats = matches!(matcher.filter.granularity, FrameGranularity::Package | FrameGranularity::File);
         let mut names = Names::default();
         let mut paths = Paths::new();
         let mut nodes = vec![0; stacks.len()];
@@ -133,26 +133,30 @@ impl<'a> Names<'a> {
         let granularity = matcher.filter.granularity;
         let (name, file, start_line): (Cow<'a, str>, _, _) = if frame.function == UNNAMED {
             let LocationView { mapping, address, .. } = symbols.location(location);
-            (unnamed_frame(symbols.mapping(mapping).filename, address).into(), "", 0)
+            (name_unsymbolised_frame(symbols.mapping(mapping).filename, address).into(), "", 0)
         } else {
             let view = symbols.function(frame.function);
             (view.name.into(), view.filename, view.start_line)
         };
-        let position = Position { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
+        let position = FramePosition { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
         let id = self.push(match granularity {
-            Granularity::Package => Symbol { name: &name, file, binary: "" }.package().into_owned().into(),
-            Granularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
-            Granularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
-            Granularity::Line if !file.is_empty() => format!("{name} {file}").into(),
-            Granularity::Line | Granularity::Function => name.clone(),
-            Granularity::Position => position.to_name().into(),
+            FrameGranularity::Package => FunctionSymbol { name: &name, file, binary: "" }.package().into_owned().into(),
+            FrameGranularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
+            FrameGranularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
+            FrameGranularity::Line if !file.is_empty() => format!("{name} {file}").into(),
+            FrameGranularity::Line | FrameGranularity::Function => name.clone(),
+            FrameGranularity::Position => position.to_frame_name().into(),
         });
         match (granularity, inlined) {
-            (Granularity::Position, Some(callee)) => {
-                self.push(Position { inlined: symbols.function(callee.function).name, ..position }.to_name().into());
+            (FrameGranularity::Position, Some(callee)) => {
+                self.push(
+                    FramePosition { inlined: symbols.function(callee.function).name, ..position }
+                        .to_frame_name()
+                        .into(),
+                );
             }
             _ if frame.function == UNNAMED => {}
-            (Granularity::Position | Granularity::Line, _) => self.of_lines.extend([(frame, id)]),
+            (FrameGranularity::Position | FrameGranularity::Line, _) => self.of_lines.extend([(frame, id)]),
             _ => *slot(&mut self.of_functions, frame.function) = Some(id),
         }
     }
@@ -238,7 +242,7 @@ impl SymbolSource for FilteredSymbols {
     }
 
     fn function_node_name(&self, node: u32) -> u32 {
-        self.trie.name_of(node)
+        self.trie.name_id_of(node)
     }
 
     fn name_count(&self) -> u32 {
@@ -246,7 +250,7 @@ impl SymbolSource for FilteredSymbols {
     }
 
     fn name(&self, name: u32) -> &str {
-        self.trie.text(name)
+        self.trie.name_text(name)
     }
 
     fn trie(&self) -> Option<Arc<CallTrie>> {

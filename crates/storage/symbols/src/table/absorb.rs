@@ -21,7 +21,7 @@ impl SymbolTable {
     ///
     /// `source` must have been read with its locations. The cost is linear in the stacks and symbols of `source`, regardless of this
     /// table's size.
-    pub fn absorb(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
+    pub fn import_stacks(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
         let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
         out.push(ROOT);
@@ -35,11 +35,11 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`absorb`](Self::absorb), but copies only the stacks in `values`, and replaces their ids with ids of this table.
+    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `values`, and replaces their ids with ids of this table.
     ///
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
     /// therefore gets the same ids.
-    pub fn absorb_ignoring_builds(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
+    pub fn import_stacks_ignoring_builds(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
         // Mark the stacks in `values` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];
         values.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);

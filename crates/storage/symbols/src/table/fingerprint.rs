@@ -4,7 +4,7 @@
 //! function, and no row of the table is read. With 128 bits, collisions are rare enough to skip the equality check; 64 bits would not be
 //! enough.
 
-use flamelake_pprof::frame::{Frame, Function, Line, Location};
+use flamelake_pprof::frame::{Function, Line, Location, ProfileFrame};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::UNKNOWN;
@@ -25,7 +25,7 @@ fn pair(low: u64, high: u64) -> [u8; 16] {
 
 /// Computes the 128-bit content hash of each location in one encoded profile (`frame`). `mappings` translates the profile's mapping ids to
 /// those of the symbol table.
-pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> {
+pub(super) fn of_locations(frame: &ProfileFrame, mappings: &[u32]) -> Vec<Fingerprint> {
     let strings: Vec<Fingerprint> = frame.strings.iter().map(|text| of(text.as_bytes())).collect();
     let functions: Vec<Fingerprint> = (frame.functions.iter())
         .map(|&Function { name, system_name, filename, start_line }| {
@@ -108,8 +108,8 @@ mod tests {
 
     use super::*;
 
-    fn frame(stack: &str) -> Frame {
-        FrameBuilder::cpu("shop").group(&[]).stack(stack, &[1]).build()
+    fn frame(stack: &str) -> ProfileFrame {
+        FrameBuilder::cpu("shop").start_series(&[]).stack(stack, &[1]).build()
     }
 
     #[test]
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn every_field_of_a_location_counts() {
-        let changes: [fn(&mut Frame); 12] = [
+        let changes: [fn(&mut ProfileFrame); 12] = [
             |_| {},
             |frame| frame.locations[0].mapping = 1,
             |frame| frame.locations[0].address += 1,

@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 
 use flamelake_model::ProfileId;
-use flamelake_pprof::frame::{Frame, Function, Line, Location, Mapping, StringTable, ValueType};
-use flamelake_symbols::{SymbolSource, SymbolTable, unnamed_frame};
+use flamelake_pprof::frame::{Function, Line, Location, Mapping, ProfileFrame, StringTable, ValueType};
+use flamelake_symbols::{SymbolSource, SymbolTable, name_unsymbolised_frame};
 use proptest::prelude::*;
 
 /// Renders all fields of a location as text.
-fn of_frame(frame: &Frame, at: u32) -> String {
+fn of_frame(frame: &ProfileFrame, at: u32) -> String {
     let location = &frame.locations[at as usize];
     let mapping = &frame.mappings[location.mapping as usize];
     let mut text = format!(
@@ -73,26 +73,26 @@ fn functions_of_source(source: &dyn SymbolSource, stack: u32) -> Vec<String> {
 }
 
 /// Returns the expected function names. A location without lines is named after its address, unless it is above the outermost function.
-fn functions_of_frame(frame: &Frame, stack: u32) -> Vec<String> {
+fn functions_of_frame(frame: &ProfileFrame, stack: u32) -> Vec<String> {
     let locations: Vec<&Location> = frame.stack(stack).iter().map(|at| &frame.locations[*at as usize]).collect();
     let has_lines = |location: &&Location| !frame.location_lines(location).is_empty();
     let shown = locations.iter().rposition(has_lines).map_or(locations.len(), |outermost| outermost + 1);
     let names = locations[..shown].iter().flat_map(|location| match frame.location_lines(location) {
         [] => {
             let binary = frame.strings.get(frame.mappings[location.mapping as usize].filename);
-            vec![unnamed_frame(binary, location.address)]
+            vec![name_unsymbolised_frame(binary, location.address)]
         }
         lines => lines.iter().map(|line| name(frame, line)).collect(),
     });
     names.collect()
 }
 
-fn name(frame: &Frame, line: &Line) -> String {
+fn name(frame: &ProfileFrame, line: &Line) -> String {
     frame.strings.get(frame.functions[line.function as usize].name).to_owned()
 }
 
 /// Generates frames that share ten strings in different orders, so that their content overlaps but their ids differ.
-fn frames() -> impl Strategy<Value = Frame> {
+fn frames() -> impl Strategy<Value = ProfileFrame> {
     let functions = prop::collection::vec((0..9_u32, 0..9_u32, 0..9_u32, 0..3_i64), 1..8);
     let locations = prop::collection::vec(
         (0..2_u32, 0..3_u64, any::<bool>(), prop::collection::vec((0..7_u32, 0..3_i64), 0..3)),
@@ -129,8 +129,8 @@ fn frames() -> impl Strategy<Value = Frame> {
     })
 }
 
-fn empty_frame(strings: StringTable) -> Frame {
-    Frame {
+fn empty_frame(strings: StringTable) -> ProfileFrame {
+    ProfileFrame {
         id: ProfileId([0; 16]),
         time_ns: 0,
         duration_ns: 0,
@@ -161,9 +161,9 @@ proptest! {
         let mut taken = Vec::new();
         for frame in &frames {
             let mut stacks = Vec::new();
-            table.intern(frame, &mut stacks);
+            table.intern_frame(frame, &mut stacks);
             let mut again = Vec::new();
-            table.intern(frame, &mut again);
+            table.intern_frame(frame, &mut again);
             prop_assert_eq!(&stacks, &again);
             taken.push((stacks, table.snapshot()));
         }
@@ -206,7 +206,7 @@ fn an_inlined_location_unfolds_outermost_first() {
     frame.stack_ends = vec![2, 4, 6, 8];
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern(&frame, &mut stacks);
+    table.intern_frame(&frame, &mut stacks);
     let snapshot = table.snapshot();
     assert_eq!(functions_of_source(&snapshot, stacks[0]), ["inner", "outer", "main"]);
     assert_eq!(functions_of_source(&snapshot, stacks[1]), ["0x7", "main"], "an address where there is no function");

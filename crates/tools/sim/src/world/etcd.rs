@@ -8,7 +8,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_ring::{Batch, Changes, LeaseId, Listing, MemberStore, MemoryStore, Revision, StoreError, Transaction};
+use flamelake_ring::{
+    ChangeBatch, ChangeBatchStream, KeyListing, LeaseId, MemberStore, MemoryStore, Revision, StoreError, Transaction,
+};
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
 use rand::Rng;
@@ -38,7 +40,7 @@ impl World {
             EtcdFault::Wipe => keys.wipe(),
             EtcdFault::ExpireLeases => keys.expire_leases(),
             EtcdFault::Compact => keys.compact(),
-            EtcdFault::CutWatches => keys.cut_watches(),
+            EtcdFault::CutWatches => keys.end_all_watches(),
         }
         self.wake_all();
     }
@@ -149,17 +151,17 @@ impl SimEtcd {
 
 #[async_trait]
 impl MemberStore for SimEtcd {
-    async fn list(&self) -> Result<Listing, StoreError> {
+    async fn list(&self) -> Result<KeyListing, StoreError> {
         self.call("list members", |world| poll_to_completion(world.etcd.lock().keys.clone().list())).await
     }
 
-    async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
+    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
         let changes =
             self.call("watch", move |world| poll_to_completion(world.etcd.lock().keys.clone().watch(after))).await?;
         let link = Link { world: Arc::clone(&self.world), name: self.name.clone(), clock: Arc::clone(&self.clock) };
         let stream = futures::stream::unfold(Some((link, changes)), |state| async move {
             let (link, mut changes) = state?;
-            let batch: Result<Batch, StoreError> = changes.next().await?;
+            let batch: Result<ChangeBatch, StoreError> = changes.next().await?;
             link.clock.sleep(link.world.latency(1, 30)).await;
             if !link.wait_until_reachable().await {
                 return Some((Err(unavailable("watch", "the stream was reset")), None));

@@ -1,6 +1,6 @@
 //! Tests the simulation itself: it must find each planted bug within a few hundred seeds.
 
-use flamelake_sim::{PlantedBug, run};
+use flamelake_sim::{PlantedBug, run_simulation};
 
 /// Maximum number of seeds to try per bug. It is high for `SweepByAge`: the catalog is usually repaired before the planted sweeper runs, so
 /// only one run in a few hundred reveals that bug.
@@ -32,7 +32,7 @@ fn known_seed(plant: PlantedBug) -> u64 {
 #[expect(clippy::print_stdout, reason = "the seeds belong in the table above")]
 fn planted_bugs_are_found() {
     for plant in PlantedBug::ALL {
-        let is_found = |seed: &u64| run(*seed, plant).failures.iter().any(|failure| shows(plant, failure));
+        let is_found = |seed: &u64| run_simulation(*seed, plant).failures.iter().any(|failure| shows(plant, failure));
         let seed = std::iter::once(known_seed(plant)).chain(1..=SEEDS).find(is_found);
         println!("{plant:?} => {}", seed.unwrap_or_else(|| panic!("{plant:?} is not found in {SEEDS} seeds")));
     }

@@ -79,7 +79,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
 #[test]
 fn crates_know_each_other_as_the_table_says() {
     let mut wrong = Vec::new();
-    for one in flamelake_tidy::crates().unwrap() {
+    for one in flamelake_tidy::list_workspace_crates().unwrap() {
         let Some(allowed) = allowed(&one.name) else {
             wrong.push(format!("the crate {} is missing from the table of allowed dependencies", one.name));
             continue;
@@ -99,7 +99,7 @@ fn crates_know_each_other_as_the_table_says() {
 fn every_dependency_is_used() {
     let files = flamelake_tidy::rust_files().unwrap();
     let mut unused = Vec::new();
-    for one in flamelake_tidy::crates().unwrap() {
+    for one in flamelake_tidy::list_workspace_crates().unwrap() {
         let own: Vec<&str> = files
             .iter()
             .filter(|(path, _)| path.starts_with(&one.folder) && !path.starts_with(one.folder.join("tests")))
@@ -118,8 +118,8 @@ fn every_dependency_is_used() {
 
 #[test]
 fn dependencies_follow_the_order_of_the_folders() {
-    let crates = flamelake_tidy::crates().unwrap();
-    let height = |one: &flamelake_tidy::Crate| {
+    let crates = flamelake_tidy::list_workspace_crates().unwrap();
+    let height = |one: &flamelake_tidy::WorkspaceCrate| {
         // The tests of the whole system are outside `crates`, above every layer.
         let Ok(folder) = one.folder.strip_prefix("crates") else { return LAYERS.len() };
         let found = LAYERS.iter().position(|layer| folder == std::path::Path::new(layer).join(&one.name));

@@ -168,7 +168,7 @@ fn modules<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> Modules 
 fn modules_of_a_crate_know_each_other_in_one_direction() {
     let files = flamelake_tidy::rust_files().unwrap();
     let mut found = Vec::new();
-    for one in flamelake_tidy::crates().unwrap() {
+    for one in flamelake_tidy::list_workspace_crates().unwrap() {
         let source = one.folder.join("src");
         let own = files.iter().filter_map(|(path, text)| Some((path.strip_prefix(&source).ok()?, text.as_str())));
         found.extend(find_cycles(&modules(own)).into_iter().map(|circle| format!("{}: {circle}", one.name)));

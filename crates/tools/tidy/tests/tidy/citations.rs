@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use flamelake_tidy::{root, tracked_files};
+use flamelake_tidy::{tracked_files, workspace_root};
 
 /// Phrases that cite documents outside of the repository. They are split so that this file does not match itself.
 const EXTERNAL_DOCUMENTS: [&str; 3] =
@@ -26,7 +26,7 @@ fn citations_lead_to_headings() {
         tracked_files().unwrap().into_iter().filter(|path| path.extension().is_none_or(|extension| extension != "md"))
     {
         // Skip binary files.
-        let Ok(text) = std::fs::read_to_string(root().join(&path)) else { continue };
+        let Ok(text) = std::fs::read_to_string(workspace_root().join(&path)) else { continue };
         for (number, line) in text.lines().enumerate() {
             let lost = citations(line).into_iter().filter(|citation| !target_exists(citation, &mut headings));
             let lost = lost.map(|Citation { page, heading }| format!("{page}#{heading} does not exist"));
@@ -39,7 +39,7 @@ fn citations_lead_to_headings() {
 }
 
 fn target_exists(citation: &Citation<'_>, known: &mut HashMap<PathBuf, HashSet<String>>) -> bool {
-    let page = root().join(citation.page);
+    let page = workspace_root().join(citation.page);
     if !page.is_file() {
         return false;
     }

@@ -1,6 +1,6 @@
 //! Checks the conventions for files: headers, names, lengths and forbidden content.
 
-use flamelake_tidy::{root, rust_files, tracked_files};
+use flamelake_tidy::{rust_files, tracked_files, workspace_root};
 
 /// Maximum number of lines in a Rust file. A longer file usually does two jobs and should be split.
 const LINES_MAX: usize = 700;
@@ -43,7 +43,7 @@ fn no_file_names_a_machine() {
     let mut wrong = Vec::new();
     for path in tracked_files().unwrap() {
         // Skip binary files.
-        let Ok(text) = std::fs::read_to_string(root().join(&path)) else { continue };
+        let Ok(text) = std::fs::read_to_string(workspace_root().join(&path)) else { continue };
         for (number, line) in text.lines().enumerate() {
             if paths.iter().any(|machine| starts_word(line, machine)) {
                 wrong.push(format!("{}:{}: {}", path.display(), number + 1, line.trim()));

@@ -11,8 +11,8 @@ use crate::markup::{format_code, format_text, format_words};
 
 impl Comparison {
     /// Returns the summary, the changed functions and the confidence of the result in GitHub's Markdown.
-    pub fn markdown(&self) -> String {
-        format!("### {}\n\n{}\n\n{}", self.headline(), self.summarise(format_code), self.write_details())
+    pub fn to_markdown(&self) -> String {
+        format!("### {}\n\n{}\n\n{}", self.format_headline(), self.summarise(format_code), self.write_details())
     }
 
     /// Returns the tables of functions, the notes and the footer.
@@ -51,7 +51,7 @@ impl Comparison {
     }
 
     /// Returns a headline that counts the changed functions, such as `2 of 50 functions changed their own cost for the same work`.
-    pub fn headline(&self) -> String {
+    pub fn format_headline(&self) -> String {
         // A regression can be spread over so many functions that none of them has a significant change.
         let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
         if !has_growth && self.release.as_ref().is_some_and(|release| release.verdict == Verdict::Fail) {
@@ -67,19 +67,19 @@ impl Comparison {
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
         let condition = match self.same_load {
             true => "for the same load",
-            false if self.is_as_measured() => "as measured",
+            false if self.is_uncorrected_for_traffic() => "as measured",
             false => "for the same work",
         };
         format!("{changed} of {} functions changed their {cost} {condition}", self.tested)
     }
 
     /// Returns a line with the totals, the numbers of profiles and the confidence of the result.
-    pub fn footer(&self) -> String {
+    pub fn format_totals_footer(&self) -> String {
         self.write_footer(str::to_owned)
     }
 
     fn write_footer(&self, quote: fn(&str) -> String) -> String {
-        let per = if self.per_profile { " per profile" } else { self.describe_scope() };
+        let per = if self.per_profile { " per profile" } else { self.amount_suffix() };
         let [before, after] = [&self.baseline, &self.candidate]
             .map(|side| format!("{}{per} in {}", quote(&side.text), format_count_with_noun(side.profiles, "profile")));
         format!(
@@ -171,12 +171,12 @@ Total +98 %. Work +100 %. For the same work, the candidate costs 1.2 % less: `sh
 |---|---:|---:|---|
 | `rare` | 0 cores | 0.001 cores | it is rare |
 ";
-        assert_eq!(example().markdown(), expected);
+        assert_eq!(example().to_markdown(), expected);
         let nothing = Comparison { changed: Vec::new(), changed_count: 0, ..example() };
         let expected = "### None of 50 functions changed their own cost for the same work\n\nTotal +98 %. Work +100 %. For the same \
                         work, no function changed beyond the noise.\n\n1.00 cores in 200 profiles";
-        assert!(nothing.markdown().starts_with(expected), "{}", nothing.markdown());
-        assert_eq!(Comparison { tested: 0, ..nothing }.headline(), "No function could be judged");
+        assert!(nothing.to_markdown().starts_with(expected), "{}", nothing.to_markdown());
+        assert_eq!(Comparison { tested: 0, ..nothing }.format_headline(), "No function could be judged");
     }
 
     #[test]
@@ -184,17 +184,17 @@ Total +98 %. Work +100 %. For the same work, the candidate costs 1.2 % less: `sh
         assert_eq!(format_code("a|b\nc`"), "`a\\|b c'`");
         assert_eq!(format_code("<a>\\|b"), "<code>&#60;a&#62;&#92;&#124;b</code>");
         let notes = vec![crate::reading::Note::new("mix_changed", "It explains +3 % in \"[a](b)\".")];
-        assert!(Comparison { notes, ..example() }.markdown().contains("\nIt explains +3 % in `\"[a](b)\".`\n"));
+        assert!(Comparison { notes, ..example() }.to_markdown().contains("\nIt explains +3 % in `\"[a](b)\".`\n"));
         assert_eq!(format_text("3.00 [a](b)|"), "`3.00 [a](b)\\|`");
     }
 
     #[test]
     fn a_picture_has_a_bar_for_each() {
-        let picture = example().svg();
+        let picture = example().to_svg_chart();
         assert_eq!(picture.matches("<title>").count(), 2);
         assert!(picture.contains("shop.Cart&lt;T&gt;|`x`") && picture.contains("-2.20 (−22 %)"));
         let ends = picture.matches("</").count() + picture.matches("/>").count();
         assert_eq!(picture.matches('<').count() - picture.matches("</").count(), ends, "every tag is closed");
-        assert!(Comparison::default().svg().ends_with("</svg>\n"));
+        assert!(Comparison::default().to_svg_chart().ends_with("</svg>\n"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 use crate::reading::Reading;
 
 /// Maximum number of processes whose stacks are read individually, in the baseline and again in the candidate. They show how much processes
@@ -19,7 +19,7 @@ pub struct ComparisonSetup {
     pub has_two_selections: bool,
     /// What the profiles measure, if that is CPU time, wall time or allocated bytes. It is `None` for other measurements, which are not
     /// checked for regressions.
-    pub cost: Option<Subject>,
+    pub cost: Option<MeasuredResource>,
     /// How many seconds of profiles from before the baseline were read, to learn how the service normally varies. It is set only if two
     /// versions of a service are compared.
     pub history_seconds: Option<f64>,
@@ -30,14 +30,14 @@ pub struct ComparisonSetup {
 
 impl ComparisonSetup {
     /// Returns the value that most profilers record for one sample, in `unit`: for example 10 ms of CPU time.
-    pub fn usual_sample(&self) -> f64 {
+    pub fn typical_value_per_sample(&self) -> f64 {
         self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })
     }
 }
 
 /// The total cost of the baseline or of the candidate of a comparison, and the cost of each of its processes.
 #[derive(Clone, Debug, Default)]
-pub struct Observations {
+pub struct ComparedProfileTotals {
     /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
     /// The cost of all profiles together, as a rate or an average. `None` if there are no profiles.
@@ -61,7 +61,7 @@ pub struct ProcessCost {
     pub levels: Vec<f64>,
 }
 
-impl Observations {
+impl ComparedProfileTotals {
     /// Whether each process has one profile, as the runs of a benchmark have.
     pub(super) fn has_runs(&self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)
@@ -76,7 +76,7 @@ impl Observations {
 
     /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
     /// cheapest to the costliest, and do not occur in `other`. The limit keeps a comparison fast even for a large fleet.
-    pub fn sample_processes(&self, other: &Self) -> BTreeSet<u64> {
+    pub fn choose_processes_to_read(&self, other: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(other);
         if own.len() < 2 {
             return BTreeSet::new();

@@ -15,7 +15,7 @@ const ROUNDING: f64 = 1e-9;
 
 /// A growth in cost that exceeds what a CI check allows.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct GateFailure<'a> {
+pub struct ExcessiveSlowdown<'a> {
     /// The function that explains the growth. `None` if the total cost grew by more than is allowed, but no single function did.
     pub function: Option<&'a str>,
     /// The growth as a fraction of the baseline's total.
@@ -25,9 +25,9 @@ pub struct GateFailure<'a> {
 /// The result of a CI check, which allows the cost to grow by at most a threshold (the bound). All numbers except `profiles_factor` are
 /// fractions of the baseline's total cost.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum GateOutcome<'a> {
+pub enum SlowdownCheckOutcome<'a> {
     /// The cost grew by more than is allowed. If there are enough profiles for a test, the growth is also statistically significant.
-    Slower(GateFailure<'a>),
+    Slower(ExcessiveSlowdown<'a>),
     /// The cost did not grow by more than is allowed. The value is the upper end of the growth's confidence interval.
     NotSlower(f64),
     /// Cannot tell, because the profiles are so noisy that the growth's confidence interval reaches above the allowed growth.
@@ -46,7 +46,7 @@ pub enum GateOutcome<'a> {
     UnknownWork(f64),
 }
 
-impl GateOutcome<'_> {
+impl SlowdownCheckOutcome<'_> {
     /// Returns `slower`, `not slower` or `cannot tell`.
     pub fn name(&self) -> &'static str {
         match self {
@@ -90,16 +90,16 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 impl Comparison {
     /// Returns the first regression that adds more than `max_growth`, if any. `max_growth` is a fraction of the baseline's total
     /// cost.
-    pub fn find_regression(&self, max_growth: f64) -> Option<GateFailure<'_>> {
+    pub fn find_growth_above(&self, max_growth: f64) -> Option<ExcessiveSlowdown<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),
         };
-        let functions = functions.into_iter().map(|(name, growth)| GateFailure { function: Some(name), growth });
+        let functions = functions.into_iter().map(|(name, growth)| ExcessiveSlowdown { function: Some(name), growth });
         // Under the same load, also check the total cost. A program can be too slow overall although no single function grew by more than
         // `max_growth`.
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
-        let total = total.map(|growth| GateFailure { function: None, growth });
+        let total = total.map(|growth| ExcessiveSlowdown { function: None, growth });
         functions.chain(total).find(|failure| failure.growth > max_growth + ROUNDING)
     }
 
@@ -112,40 +112,43 @@ impl Comparison {
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth` is the allowed growth, as a fraction of the baseline's
     /// total cost.
-    pub fn decide(&self, max_growth: f64) -> GateOutcome<'_> {
-        if let Some(failure) = self.find_regression(max_growth) {
-            return GateOutcome::Slower(failure);
+    pub fn check_growth_limit(&self, max_growth: f64) -> SlowdownCheckOutcome<'_> {
+        if let Some(failure) = self.find_growth_above(max_growth) {
+            return SlowdownCheckOutcome::Slower(failure);
         }
         if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth) {
-            return GateOutcome::InDoubt(doubt);
+            return SlowdownCheckOutcome::InDoubt(doubt);
         }
         if let Some(total) = self.total_change.filter(|total| *total > max_growth && self.work_change.is_none()) {
-            return GateOutcome::UnknownWork(total);
+            return SlowdownCheckOutcome::UnknownWork(total);
         }
         match self.ceiling {
-            None => GateOutcome::TooFew,
-            Some(ceiling) if ceiling.high <= max_growth + ROUNDING => GateOutcome::NotSlower(ceiling.high.max(0.0)),
-            Some(ceiling) => {
-                GateOutcome::TooNoisy { high: ceiling.high, profiles_factor: ceiling.count_profiles_factor(max_growth) }
+            None => SlowdownCheckOutcome::TooFew,
+            Some(ceiling) if ceiling.high <= max_growth + ROUNDING => {
+                SlowdownCheckOutcome::NotSlower(ceiling.high.max(0.0))
             }
+            Some(ceiling) => SlowdownCheckOutcome::TooNoisy {
+                high: ceiling.high,
+                profiles_factor: ceiling.count_profiles_factor(max_growth),
+            },
         }
     }
 
     /// Describes in a few sentences whether the cost grew by more than `max_growth`, a fraction of the baseline's total. `quote` escapes
     /// function names for the output format.
-    pub fn state_outcome(&self, max_growth: f64, quote: impl Fn(&str) -> String) -> String {
+    pub fn describe_growth_check(&self, max_growth: f64, quote: impl Fn(&str) -> String) -> String {
         let most = format_percent(max_growth);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
-        let outcome = match self.decide(max_growth) {
-            GateOutcome::Slower(GateFailure { function, growth }) => {
+        let outcome = match self.check_growth_limit(max_growth) {
+            SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what =
                     function.map_or_else(|| "the total grew by".to_owned(), |name| format!("{} adds", quote(name)));
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
             }
-            GateOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
-            GateOutcome::TooNoisy { high, profiles_factor } => {
+            SlowdownCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
+            SlowdownCheckOutcome::TooNoisy { high, profiles_factor } => {
                 let profiles = self.baseline.profiles.min(self.candidate.profiles) as f64;
                 let remedy = match profiles_factor.map(|factor| (profiles * factor).ceil()) {
                     Some(needed @ ..=RUNS_MAX) => format!("About {needed} {noun} per side would decide."),
@@ -155,9 +158,13 @@ impl Comparison {
                 let high = format_percent(high);
                 format!("Cannot tell whether it is more than {most} slower: the noise allows up to {high}. {remedy}")
             }
-            GateOutcome::TooFew => format!("Cannot tell: nothing grew by more than {most}, but with {untested}"),
-            GateOutcome::InDoubt(it) => format!("Cannot tell: {}", describe_doubt(&quote(&it.function), it.relative)),
-            GateOutcome::UnknownWork(total) => {
+            SlowdownCheckOutcome::TooFew => {
+                format!("Cannot tell: nothing grew by more than {most}, but with {untested}")
+            }
+            SlowdownCheckOutcome::InDoubt(it) => {
+                format!("Cannot tell: {}", describe_doubt(&quote(&it.function), it.relative))
+            }
+            SlowdownCheckOutcome::UnknownWork(total) => {
                 format!("Cannot tell whether {} in total is more work or slower code.", format_change(total))
             }
         };

@@ -23,14 +23,14 @@ const RIGHT_ALIGNED: &str = "text-anchor=\"end\"";
 
 impl Comparison {
     /// Returns the chart as an SVG document with at most 40 bars.
-    pub fn svg(&self) -> String {
+    pub fn to_svg_chart(&self) -> String {
         let bars = &self.changed[..self.changed.len().min(BARS_MAX)];
         let height = HEAD + ROW * bars.len().max(1) as f64 + FOOT;
         let mut out = format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" viewBox=\"0 0 {WIDTH} {height}\" \
              font-family=\"sans-serif\" font-size=\"13\">\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n"
         );
-        write_text(&mut out, [16.0, 26.0], "font-size=\"16\" font-weight=\"bold\"", &self.headline());
+        write_text(&mut out, [16.0, 26.0], "font-size=\"16\" font-weight=\"bold\"", &self.format_headline());
         let part =
             |name, change: Option<f64>| change.map(|it| format!("{name} {}. ", format_change(it))).unwrap_or_default();
         let total = part("Total", self.total_change);
@@ -47,7 +47,7 @@ impl Comparison {
         let _ =
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
         (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, to_x));
-        write_text(&mut out, [16.0, height - 16.0], GREY, self.footer().trim_end());
+        write_text(&mut out, [16.0, height - 16.0], GREY, self.format_totals_footer().trim_end());
         out + "</svg>\n"
     }
 }

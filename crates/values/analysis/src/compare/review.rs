@@ -12,9 +12,9 @@ use super::observations::ComparisonSetup;
 use super::order;
 use super::result::{Ceiling, Comparison, Excused, Grown, ReleaseJudgement, Suspicion};
 use super::summary::WORK_NOTED;
-use super::table::{OWN, Row, TOTAL, Table, position};
+use super::table::{ComparisonRowKind, ComparisonTable, OWN, TOTAL, position};
 use super::work::{Estimate, Work, WorkSource};
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::finding::Verdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
@@ -25,7 +25,7 @@ use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
 use crate::judge::noise::ROBUST_COUNT_MIN;
 use crate::judge::objection::Objection;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 use crate::reading::Measure;
 
 /// A new version is judged only if the baseline and the candidate each have this many seconds of profiles. The baseline and the profiles
@@ -48,19 +48,20 @@ pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
 /// Prepares the baseline and the candidate in `table` for the search for regressions. If `has_history` is false, the baseline's mix of
 /// requests is assumed not to vary over time.
 pub(super) fn prepare_contrast<'a>(
-    table: &'a Table,
+    table: &'a ComparisonTable,
     found: &Comparison,
-    subject: Subject,
+    subject: MeasuredResource,
     has_history: bool,
 ) -> Contrast<'a> {
-    let mut slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
+    let mut slices: Vec<_> =
+        table.columns_of(ComparisonRowKind::History).chain(table.columns_of(ComparisonRowKind::Slice(0))).collect();
     // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
     let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
     let side = |side: usize| {
         let reading = [&found.baseline.reading, &found.candidate.reading][side];
         let per_process = match reading.measure == Measure::Rate && !found.per_profile {
-            true => reading.per_process / subject.to_rate(1.0).0,
+            true => reading.per_process / subject.to_display_rate(1.0).0,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
         let usage = FleetUsage { per_process, processes: reading.processes.max(1.0) };
@@ -77,7 +78,7 @@ pub(super) struct Review<'a, 'b> {
     pub(super) tests: &'b [FunctionTests; 2],
     /// The baseline and the candidate, prepared for the search for regressions, and what they measure. `None` unless the profiles measure
     /// time or allocations.
-    pub(super) contrast: Option<(&'b Contrast<'a>, Subject)>,
+    pub(super) contrast: Option<(&'b Contrast<'a>, MeasuredResource)>,
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
     pub(super) change_min: f64,
@@ -202,14 +203,15 @@ impl<'a> Review<'a, '_> {
         let SuspectFunction { function, growth } = suspect;
         let [before, after] = &self.work.table.columns;
         let new_nodes = function.paths.iter().flat_map(Range::clone).filter(|node| before.own(*node) <= 0.0);
-        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.excess();
+        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.additional_cost();
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
             // The other code of the same request handlers must have become cheaper, by more than sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
-            let saving = growth.excess() - net.excess();
-            net.excess() < SHOWN_FRACTION_MIN * growth.excess() && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
+            let saving = growth.additional_cost() - net.additional_cost();
+            net.additional_cost() < SHOWN_FRACTION_MIN * growth.additional_cost()
+                && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
         // The function can seem to have grown because one large function beside it became faster. Under the same load that is more
         // plausible, because the alternative is a faster machine and not just less traffic. So a smaller function suffices.
@@ -238,7 +240,7 @@ impl<'a> Review<'a, '_> {
         let is_too_wide = |outer: &SuspectFunction<'_>| {
             let explains = |inner: &SuspectFunction<'_>| {
                 inner.function.depth > outer.function.depth
-                    && inner.growth.excess() >= SHOWN_FRACTION_MIN * outer.growth.excess()
+                    && inner.growth.additional_cost() >= SHOWN_FRACTION_MIN * outer.growth.additional_cost()
             };
             contrast.handlers.dispatches(&outer.function.paths) && suspects.iter().any(explains)
         };
@@ -252,7 +254,7 @@ impl<'a> Review<'a, '_> {
     }
 
     fn format_amount(&self, fraction: f64, found: &Comparison) -> String {
-        format!("{}{}", format_reading(fraction * self.whole, &found.value_unit), found.describe_scope())
+        format!("{}{}", format_rate_or_amount(fraction * self.whole, &found.value_unit), found.amount_suffix())
     }
 
     fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<ReleaseJudgement> {
@@ -324,7 +326,7 @@ impl<'a> Review<'a, '_> {
             return None;
         }
         let is_more_important = |proven: &LeadFunction<'_>| {
-            proven.measured.growth.excess() >= lead.measured.growth.excess()
+            proven.measured.growth.additional_cost() >= lead.measured.growth.additional_cost()
                 || proven.function.name == lead.function.name
                 || !intersect(&proven.source.function.paths, &lead.source.function.paths).is_empty()
         };

@@ -5,7 +5,7 @@
 
 use flamelake_model::function_series::FunctionValue;
 
-use super::outcome::GateFailure;
+use super::outcome::ExcessiveSlowdown;
 use super::result::{Comparison, Grown, ReleaseJudgement, SameWork, Side, Suspicion, WorkChange};
 use crate::finding::Verdict;
 use crate::judge::explanation::Explanation;
@@ -67,7 +67,7 @@ impl Comparison {
 
         let opening = match (&doubt, self.same_load) {
             (Some(_), _) => "Apart from that",
-            _ if self.is_as_measured() => "As measured",
+            _ if self.is_uncorrected_for_traffic() => "As measured",
             (None, true) => "For the same load",
             (None, false) => "For the same work",
         };
@@ -91,7 +91,7 @@ impl Comparison {
 
     /// Whether the listed costs are raw measurements. That is so if the change in traffic is unknown, so that the costs cannot be corrected
     /// for it.
-    pub fn is_as_measured(&self) -> bool {
+    pub fn is_uncorrected_for_traffic(&self) -> bool {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 
@@ -123,7 +123,7 @@ impl Comparison {
         let caveat = match (is_tested, profiles_factor.map(f64::ceil)) {
             // The total has changed significantly, so the growth is real and needs no caveat.
             _ if self.total_changed => String::new(),
-            _ if self.is_as_measured() => " That is more work or slower code.".to_owned(),
+            _ if self.is_uncorrected_for_traffic() => " That is more work or slower code.".to_owned(),
             // No function was tested. The summary reports that in a separate sentence, so no caveat is needed here.
             (false, _) if self.tested == 0 => String::new(),
             (false, _) => format!(" It is in too few {noun} to rule out chance."),
@@ -137,7 +137,7 @@ impl Comparison {
 
     /// Returns a sentence that explains why the growth named in the summary is not a regression.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
-        if self.is_as_measured() {
+        if self.is_uncorrected_for_traffic() {
             return None;
         }
         let (named, _) = self.choose_named(self.confirmed());
@@ -160,7 +160,7 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn find_lead_mut(&mut self) -> Option<(&str, &mut Explanation)> {
+    pub fn find_blamed_function_mut(&mut self) -> Option<(&str, &mut Explanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(ReleaseJudgement { verdict: Verdict::Fail, function, explanation, .. }), ..)
@@ -184,16 +184,16 @@ impl Comparison {
     }
 
     /// Whether the reported regression is caused by garbage collection.
-    pub fn blames_collector(&self) -> bool {
+    pub fn blames_garbage_collection(&self) -> bool {
         self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(RuntimeWork::GarbageCollection))
     }
 
     /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` is a comparison of the allocation
     /// profiles of the same baseline and candidate.
-    pub fn explain_collector(&mut self, allocations: &Self) {
-        let text = match (allocations.total_change, allocations.find_regression(WORK_NOTED)) {
+    pub fn add_garbage_collection_note(&mut self, allocations: &Self) {
+        let text = match (allocations.total_change, allocations.find_growth_above(WORK_NOTED)) {
             (None, _) => return,
-            (_, Some(GateFailure { function, growth })) => {
+            (_, Some(ExcessiveSlowdown { function, growth })) => {
                 let place = function.map(|name| format!(" in {:?}", name.replace('"', "'"))).unwrap_or_default();
                 format!("The collector has more to do because allocations grew by {}{place}.", format_percent(growth))
             }
@@ -207,7 +207,7 @@ impl Comparison {
 
     /// Returns the suffix that says what an amount refers to: ` per profile`, ` per pod` or ` for all pods`. It is empty if there is only
     /// one pod or profile.
-    pub fn describe_scope(&self) -> &'static str {
+    pub fn amount_suffix(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
             if sides.iter().any(|side| side.profiles > 1) { " per profile" } else { "" }
@@ -249,7 +249,7 @@ impl Comparison {
         }
         // Leave this to the sentence about the suspected regression. That sentence names a function of the service itself, whereas this one
         // would name the library functions that it calls.
-        if self.suspicion.is_some() && (self.is_as_measured() || self.tested == 0) {
+        if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
             return None;
         }
         if named.is_empty() && !(self.same_load && (self.total_changed || self.tested == 0)) {
@@ -269,7 +269,7 @@ impl Comparison {
             _ => format!("{side} costs {} more", format_percent(change)),
         };
         let describe = |(name, change): &(&str, &SameWork)| {
-            format!("{} {} ({}{})", quote(name), change.format_relative(), change.text, self.describe_scope())
+            format!("{} {} ({}{})", quote(name), change.format_relative(), change.text, self.amount_suffix())
         };
         let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");
         Some(match (named.len(), count.saturating_sub(named.len())) {

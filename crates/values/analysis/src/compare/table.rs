@@ -5,18 +5,18 @@ mod function_trie;
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::FunctionValue;
-use flamelake_model::top_k::{CommonPaths, TreeSet};
-use flamelake_model::tree::{ROOT, Tree};
+use flamelake_model::top_k::{CallPathUnion, TreeSet};
+use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use self::function_trie::{FunctionNumbers, FunctionTrie};
 use crate::judge::call_paths::{CallPaths, CostColumn, NodePlace, contains};
 use crate::judge::names::stable_name;
-use crate::judge::own_code::OwnCode;
+use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
 
 /// The time range of the baseline, and that of the candidate, is each divided into at most this many slices.
-pub const SLICES_MAX: usize = 32;
+pub const TIME_SLICES_MAX: usize = 32;
 /// Only this many of the costliest functions are tested.
 const TESTED_MAX: usize = 1_000;
 /// The estimated memory use of one function, including its names.
@@ -31,7 +31,7 @@ pub(super) const TOTAL: usize = 1;
 /// Identifies the subset of profiles that a row of a comparison's table contains. The number in a variant is 0 for the baseline, and 1 for
 /// the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Row {
+pub enum ComparisonRowKind {
     /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
     History,
     /// One time slice of the baseline (0) or of the candidate (1). Slices are added oldest first.
@@ -55,20 +55,20 @@ pub(super) struct FunctionCost {
 /// The sample counts from which a comparison is computed. They are kept per call path and per function, with one row for each time slice or
 /// process.
 #[derive(Debug)]
-pub struct Table {
+pub struct ComparisonTable {
     pub(super) call_paths: CallPaths,
     pub(super) columns: [CostColumn; 2],
     /// The total number of samples in the baseline and in the candidate, including the profiler's overhead.
     pub(super) totals: [f64; 2],
     /// One entry per time slice or process: which one it is, its samples per call path, and the total running time of its processes in
     /// milliseconds. Entries without samples are not stored.
-    pub(super) rows: Vec<(Row, CostColumn, i64)>,
+    pub(super) rows: Vec<(ComparisonRowKind, CostColumn, i64)>,
     /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
-    paths: CommonPaths,
+    paths: CallPathUnion,
     /// For each path in `paths`, the corresponding node in `call_paths`, which keeps only the paths with a notable cost.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
@@ -77,18 +77,18 @@ pub struct Table {
     tested: Option<FunctionTrie>,
     /// For the baseline and the candidate: each path's index in `paths`, and its self cost as a fixed-point share of the total.
     path_shares: [Vec<(u32, i64)>; 2],
-    pub(super) own_code: OwnCode,
+    pub(super) own_code: ApplicationFunctions,
 }
 
 pub(super) fn position(by: FunctionValue) -> usize {
     if by == FunctionValue::Own { OWN } else { TOTAL }
 }
 
-impl Table {
+impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub fn new(sides: &[Vec<(TreeSet, f64)>; 2], usual_sample: f64) -> Self {
-        let mut paths = CommonPaths::default();
+        let mut paths = CallPathUnion::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
         for (side, (trees, weight)) in (0..2).flat_map(|side| sides[side].iter().map(move |part| (side, part))) {
@@ -98,7 +98,7 @@ impl Table {
             // Add up the integer values of each path before weighting them. Otherwise rounding would depend on how the profiles are
             // distributed in storage.
             values.sort_by_key(|(path, _)| *path);
-            for same in values.chunk_by(|left, right| left.0 == right.0).filter(|same| same[0].0 != ROOT) {
+            for same in values.chunk_by(|left, right| left.0 == right.0).filter(|same| same[0].0 != ROOT_NODE) {
                 let at = same[0].0 as usize;
                 let value = same.iter().fold(0_i64, |sum, it| sum.wrapping_add(it.1));
                 sums[side][at] = sums[side][at].wrapping_add(value);
@@ -168,7 +168,7 @@ impl Table {
 
     /// Sets which functions of the candidate the program's authors wrote, as opposed to libraries and the runtime. Without this call, that
     /// is guessed from function names.
-    pub fn set_own_code(&mut self, own_code: OwnCode) {
+    pub fn set_application_functions(&mut self, own_code: ApplicationFunctions) {
         self.own_code = own_code;
     }
 
@@ -195,7 +195,7 @@ impl Table {
 
     /// Adds a row for one time slice or one process, whose call trees are `parts`. `process_ms` is the total running time of the processes
     /// in the row.
-    pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
+    pub fn add_row(&mut self, row: ComparisonRowKind, parts: &[TreeSet], process_ms: i64) {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
@@ -221,7 +221,7 @@ impl Table {
     pub fn memory_bytes(&self) -> usize {
         let row = self.call_paths.count_nodes() + 2 * TESTED_MAX.min(self.functions.len());
         let paths = self.paths.memory_bytes() + self.paths.paths().len() * PATH_BYTES;
-        paths + self.functions.len() * FUNCTION_BYTES + 4 * SLICES_MAX * row * size_of::<f64>()
+        paths + self.functions.len() * FUNCTION_BYTES + 4 * TIME_SLICES_MAX * row * size_of::<f64>()
     }
 
     /// Returns the indexes of all functions that have a cost, costliest first. A function is ranked by its share in the baseline or in the
@@ -246,11 +246,11 @@ impl Table {
         1.0 + branches.map(cost).sum::<f64>() / cost(0).max(f64::MIN_POSITIVE)
     }
 
-    pub(super) fn positions_of(&self, row: Row) -> impl Iterator<Item = usize> {
+    pub(super) fn positions_of(&self, row: ComparisonRowKind) -> impl Iterator<Item = usize> {
         (0..self.rows.len()).filter(move |at| self.rows[*at].0 == row)
     }
 
-    pub(super) fn columns_of(&self, row: Row) -> impl Iterator<Item = (&CostColumn, i64)> {
+    pub(super) fn columns_of(&self, row: ComparisonRowKind) -> impl Iterator<Item = (&CostColumn, i64)> {
         self.positions_of(row).map(|at| (&self.rows[at].1, self.rows[at].2))
     }
 }
@@ -261,7 +261,7 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
     let mut of_nodes =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
     let mut of_names = vec![0; paths.names().len()];
-    for (at, (parent, name, _)) in (1..before.len()).zip(paths.iter_ids()).rev() {
+    for (at, (parent, name, _)) in (1..before.len()).zip(paths.iter_with_name_ids()).rev() {
         of_nodes[parent as usize] |= of_nodes[at];
         of_names[name as usize] |= of_nodes[at];
     }

@@ -113,8 +113,9 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
 
 /// Checks that at most 5 % of the comparisons of an unchanged service report any function.
 fn false_alarms(kind: &str, before: SyntheticService, after: SyntheticService) {
-    let alarms =
-        rate(flamelake_testkit::rounds(200, 1_000), before, after, |comparison| !comparison.changed.is_empty());
+    let alarms = rate(flamelake_testkit::iteration_count(200, 1_000), before, after, |comparison| {
+        !comparison.changed.is_empty()
+    });
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
     assert!(alarms <= 0.05, "{kind}: {alarms}");
 }
@@ -224,8 +225,8 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!(rare_alone.unjudged.iter().map(|one| one.reason.as_str()).collect::<Vec<_>>(), [reason]);
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
-    let table = Table::new(&Default::default(), 1.0);
-    let nothing = super::compare([&Observations::default(); 2], &table, &ComparisonSetup::default(), &OPTIONS);
+    let table = ComparisonTable::new(&Default::default(), 1.0);
+    let nothing = super::compare([&ComparedProfileTotals::default(); 2], &table, &ComparisonSetup::default(), &OPTIONS);
     let summary = "Neither side has profiles.".to_owned();
     let side = Side { text: "0".to_owned(), ..Side::default() };
     let baseline = side.clone();

@@ -1,8 +1,8 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
-use super::observations::{ComparisonSetup, Observations};
+use super::observations::{ComparedProfileTotals, ComparisonSetup};
 use super::result::{Comparison, Side};
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::reading::{Measure, Note, Reading};
 
 /// Process counts that differ by less than this fraction are treated as equal.
@@ -13,7 +13,11 @@ const LENGTH_TOLERANCE: f64 = 0.1;
 
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
 /// functions yet.
-pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup, same_load: bool) -> Comparison {
+pub(super) fn compare_totals(
+    sides: [&ComparedProfileTotals; 2],
+    setup: &ComparisonSetup,
+    same_load: bool,
+) -> Comparison {
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
     let present: Vec<&Reading> = readings.iter().filter(|reading| reading.profiles > 0).collect();
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
@@ -45,7 +49,7 @@ pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup,
         let profiles = reading.profiles as usize;
         let total = reading.sum;
         let name = sides[side].name.clone();
-        Side { profiles, total, name, reading, value, text: format_reading(value, &value_unit) }
+        Side { profiles, total, name, reading, value, text: format_rate_or_amount(value, &value_unit) }
     });
     let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);
     let mut notes = Vec::new();

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::table::{OWN, Row, TOTAL, Table};
+use super::table::{ComparisonRowKind, ComparisonTable, OWN, TOTAL};
 use crate::judge::call_paths::{CostColumn, complement, contains, intersect, join_ranges};
 use crate::judge::controls::{Controls, RATIO_TOLERANCE};
 use crate::judge::growth::CostGrowth;
@@ -85,7 +85,7 @@ pub(super) struct WorkEvidence<'a> {
 
 /// The estimated change in traffic from the baseline to the candidate, both overall and for each kind of request.
 pub(super) struct Work<'a> {
-    pub(super) table: &'a Table,
+    pub(super) table: &'a ComparisonTable,
     pub(super) source: WorkSource,
     pub(super) unchanged: f64,
     /// The growth in traffic of each kind of request. The first entry is for all traffic together. It also applies to kinds that have too
@@ -106,7 +106,7 @@ pub(super) struct Work<'a> {
 
 /// Estimates the growth in traffic from the call paths that are not part of the regression.
 struct ControlReader<'a> {
-    table: &'a Table,
+    table: &'a ComparisonTable,
     evidence: &'a WorkEvidence<'a>,
     outside_regression: Vec<Range<usize>>,
 }
@@ -177,7 +177,7 @@ impl ControlReader<'_> {
         // that variation here, unless the load is known to be the same: the tests then add it themselves.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
-            let levels = Vec::from_iter(table.columns_of(Row::Slice(side)).map(level));
+            let levels = Vec::from_iter(table.columns_of(ComparisonRowKind::Slice(side)).map(level));
             let mean = levels.iter().sum::<f64>() / levels.len() as f64;
             WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
@@ -214,7 +214,7 @@ impl ControlReader<'_> {
 }
 
 impl<'a> Work<'a> {
-    pub(super) fn new(table: &'a Table, evidence: &WorkEvidence<'_>) -> Self {
+    pub(super) fn new(table: &'a ComparisonTable, evidence: &WorkEvidence<'_>) -> Self {
         let nodes = table.call_paths.count_nodes();
         let regression = evidence.regression.unwrap_or_default();
         let reader = ControlReader { table, evidence, outside_regression: complement(regression, nodes) };
@@ -298,7 +298,7 @@ impl<'a> Work<'a> {
         &self,
         function: usize,
         by: usize,
-        row: fn(usize) -> Row,
+        row: fn(usize) -> ComparisonRowKind,
         skipped: usize,
     ) -> Option<[WeightedLevels; 2]> {
         let costs = self.table.functions[function].1[by].rows.as_ref()?;
@@ -312,7 +312,8 @@ impl<'a> Work<'a> {
         let mut costs =
             self.table.functions[function].1[by].samples.map(|samples| samples / self.table.totals[0].max(1e-9));
         if self.skips_warm_up
-            && let [Some(all), Some(warm)] = [0, 1].map(|skipped| self.rows(function, by, Row::Slice, skipped))
+            && let [Some(all), Some(warm)] =
+                [0, 1].map(|skipped| self.rows(function, by, ComparisonRowKind::Slice, skipped))
         {
             (0..2).for_each(|side| costs[side] *= warm[side].mean() / all[side].mean().max(f64::MIN_POSITIVE));
         }

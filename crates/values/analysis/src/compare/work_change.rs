@@ -3,7 +3,7 @@
 use super::result::WorkChange;
 use super::work::{Work, WorkSource};
 use crate::judge::significance::TestResult;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 
 /// The speed of a shared machine varies, and in profiles a slower machine looks like more traffic. These two constants are the relative
 /// standard deviations of the speed over time and between pods. They are calibrated on recordings under a constant load
@@ -17,7 +17,7 @@ const WIDTH_MAX: f64 = 2.0;
 /// variance between processes. It is `1 / m + 1 / n` if `m` processes are only in the baseline, and `n` only in the candidate.
 pub(super) fn state_work(
     work: &Work<'_>,
-    subject: Option<Subject>,
+    subject: Option<MeasuredResource>,
     process_weight: f64,
     confidence: f64,
 ) -> Option<WorkChange> {
@@ -31,7 +31,7 @@ pub(super) fn state_work(
     let of_scatter: f64 = shares.iter().map(|(kind, share)| share * share * kind.variance).sum();
     // Values such as the number of goroutines are exact counts, so they have no sampling noise.
     let of_sampling = if subject.is_some() { work.kinds[0].sampling } else { 0.0 };
-    let is_time = matches!(subject, Some(Subject::Cpu | Subject::Wall));
+    let is_time = matches!(subject, Some(MeasuredResource::Cpu | MeasuredResource::Wall));
     let of_speed = if is_time { SPEED_OVER_TIME.powi(2) + SPEED_BETWEEN_PODS.powi(2) * process_weight } else { 0.0 };
     let error = (of_scatter + of_sampling + of_speed).sqrt();
     let [_, reach] = TestResult::from_t_test([0.0; 2], error, f64::INFINITY).interval(confidence);

@@ -10,8 +10,9 @@ use crate::money::Prices;
 impl Finding {
     /// Fills `cost_per_year` and `cost_text`.
     pub fn set_price(&mut self, prices: &Prices) {
-        let of_cores = prices.price_cores(self.cores).filter(|_| self.cores > 0.0);
-        let cost = of_cores.or_else(|| prices.price_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
+        let of_cores = prices.yearly_cost_of_cores(self.cores).filter(|_| self.cores > 0.0);
+        let cost =
+            of_cores.or_else(|| prices.yearly_cost_of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
         self.cost_per_year = cost.as_ref().map(|cost| cost.per_year);
         self.cost_text = cost.map(|cost| format!("about {} a year", cost.text)).unwrap_or_default();
     }

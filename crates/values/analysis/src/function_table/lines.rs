@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::package::is_script;
-use flamelake_model::stack_filter::Position;
+use flamelake_model::package::is_script_file;
+use flamelake_model::stack_filter::FramePosition;
 
 use super::FunctionTable;
-use crate::amount::format_reading;
-use crate::cost::{Cost, Costs};
+use crate::amount::format_rate_or_amount;
+use crate::cost::{Cost, SelfAndTotalCost};
 use crate::overview::PlacedFunction;
 use crate::reading::{Note, Reading};
 use crate::report::{LineRow, Place};
@@ -15,7 +15,7 @@ use crate::report::{LineRow, Place};
 #[derive(Default)]
 struct LineCosts<'a> {
     start_line: i64,
-    costs: Costs,
+    costs: SelfAndTotalCost,
     inlined: BTreeMap<&'a str, Cost>,
 }
 
@@ -23,8 +23,8 @@ struct LineCosts<'a> {
 type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
 impl FunctionTable {
-    fn positions(&self) -> impl Iterator<Item = (Position<'_>, &Costs)> {
-        self.costs.iter().filter_map(|(name, costs)| Some((Position::from_name(name)?, costs)))
+    fn positions(&self) -> impl Iterator<Item = (FramePosition<'_>, &SelfAndTotalCost)> {
+        self.costs.iter().filter_map(|(name, costs)| Some((FramePosition::from_frame_name(name)?, costs)))
     }
 
     fn by_function(&self) -> BTreeMap<&str, Lines<'_>> {
@@ -41,7 +41,7 @@ impl FunctionTable {
     }
 
     /// Lists the lines of a function, with a note if they come from different versions of its file.
-    pub fn lines(&self, function: &str, total: &Reading) -> (Vec<LineRow>, Option<Note>) {
+    pub fn list_line_costs(&self, function: &str, total: &Reading) -> (Vec<LineRow>, Option<Note>) {
         let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| LineRow {
             place: Place { file: file.to_owned(), line },
             start_line: of.start_line,
@@ -59,7 +59,7 @@ impl FunctionTable {
         // cost on that line is therefore unreliable, and gets a note.
         let at_start = rows
             .iter()
-            .find(|row| row.start_line > 0 && row.place.line == row.start_line && is_script(&row.place.file));
+            .find(|row| row.start_line > 0 && row.place.line == row.start_line && is_script_file(&row.place.file));
         let vague = at_start.map(|row| {
             let line = row.start_line;
             let text = format!("The function begins at line {line}. The cost there can be of any line that the profiler did not record.");
@@ -70,7 +70,7 @@ impl FunctionTable {
 
     /// Returns the hottest source line of each of the `limit` costliest functions. That is the line with the highest self cost. Ties are
     /// broken by the cost including callees.
-    pub fn places(&self, limit: usize) -> BTreeMap<String, Place> {
+    pub fn find_hottest_lines(&self, limit: usize) -> BTreeMap<String, Place> {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {
             let cost: f64 = lines.values().map(|line| line.costs.total.value).sum();
@@ -81,7 +81,7 @@ impl FunctionTable {
     }
 
     /// Lists the `limit` functions with the highest self cost, each with its costliest source line.
-    pub fn list_placed_functions(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
+    pub fn list_functions_with_hottest_line(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
         let mut functions =
             Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));
@@ -91,7 +91,7 @@ impl FunctionTable {
             function: name.to_owned(),
             place: find_hottest(&lines),
             value,
-            text: format_reading(value, value_unit),
+            text: format_rate_or_amount(value, value_unit),
         };
         functions.into_iter().take(limit).map(describe).collect()
     }

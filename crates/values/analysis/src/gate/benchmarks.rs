@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::tree::{ROOT, Tree};
+use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use super::go_frames::{OUTSIDE, list_benchmarks, remove_package, split_by_benchmark};
-use super::{Run, Skipped};
+use super::{BenchmarkRun, SkippedBenchmark};
 use crate::judge::names::stable_name;
 
 /// A Go benchmark needs this many samples per run in one of the builds. A smaller one is often missing from a profile by chance.
@@ -18,29 +18,34 @@ const SEPARATORS: [char; 5] = ['-', '_', '.', ' ', '/'];
 /// The runs of one benchmark in the old and in the new build.
 pub(super) struct Benchmark {
     pub(super) name: String,
-    pub(super) runs: [Vec<Run>; 2],
+    pub(super) runs: [Vec<BenchmarkRun>; 2],
     /// Whether the runs include cost from benchmarks that only one of the builds has.
     pub(super) is_mixed: bool,
 }
 
 /// Removes text files that only look like folded stacks, such as the output of `time`. A file is removed if its stacks
 /// have no calls while those of most other files do.
-pub(super) fn drop_stray_files(builds: &mut [Vec<Run>; 2]) -> Vec<Skipped> {
-    let has_calls = |run: &Run| run.whole.is_empty() || run.whole.iter_ids().any(|(parent, ..)| parent != ROOT);
+pub(super) fn drop_stray_files(builds: &mut [Vec<BenchmarkRun>; 2]) -> Vec<SkippedBenchmark> {
+    let has_calls = |run: &BenchmarkRun| {
+        run.whole.is_empty() || run.whole.iter_with_name_ids().any(|(parent, ..)| parent != ROOT_NODE)
+    };
     let all = || builds.iter().flatten();
     if all().filter(|run| has_calls(run)).count() * 2 < all().count() {
         return Vec::new();
     }
     let strays = builds.iter_mut().flat_map(|runs| runs.extract_if(.., |run| !has_calls(run)));
     let paths = BTreeSet::from_iter(strays.map(|run| run.path));
-    paths.into_iter().map(|name| Skipped { name, reason: "it has no stacks, unlike the other files" }).collect()
+    paths
+        .into_iter()
+        .map(|name| SkippedBenchmark { name, reason: "it has no stacks, unlike the other files" })
+        .collect()
 }
 
 /// Groups the runs of the old and the new build into benchmarks. `sample` is the value that the profiler records for one sample, such as 10
 /// ms.
-pub(super) fn sort_into_benchmarks(builds: [Vec<Run>; 2], sample: f64) -> Vec<Benchmark> {
+pub(super) fn sort_into_benchmarks(builds: [Vec<BenchmarkRun>; 2], sample: f64) -> Vec<Benchmark> {
     let name_of = choose_naming(&builds);
-    let mut by_name: BTreeMap<String, [Vec<Run>; 2]> = BTreeMap::new();
+    let mut by_name: BTreeMap<String, [Vec<BenchmarkRun>; 2]> = BTreeMap::new();
     for (side, runs) in builds.into_iter().enumerate() {
         for run in runs {
             by_name.entry(name_of(remove_extension(&run.path))).or_default()[side].push(run);
@@ -54,7 +59,7 @@ type Naming = fn(&str) -> String;
 
 /// Chooses how benchmark names are derived from file paths. The runs of a benchmark differ in a number, but the name
 /// itself can contain numbers too. So as few numbers as possible are removed.
-fn choose_naming(builds: &[Vec<Run>; 2]) -> Naming {
+fn choose_naming(builds: &[Vec<BenchmarkRun>; 2]) -> Naming {
     let without_last_number: Naming = |path| remove_numbers(path, |position, count| position + 1 == count);
     let without_first_number: Naming = |path| remove_numbers(path, |position, _| position == 0);
     let without_numbers: Naming = |path| remove_numbers(path, |_, _| true);
@@ -69,7 +74,7 @@ fn choose_naming(builds: &[Vec<Run>; 2]) -> Naming {
 
 /// Whether `naming` groups most files with another file of their build, and finds at least one benchmark with several
 /// runs in both builds.
-fn finds_repeated_runs(naming: Naming, builds: &[Vec<Run>; 2]) -> bool {
+fn finds_repeated_runs(naming: Naming, builds: &[Vec<BenchmarkRun>; 2]) -> bool {
     let mut counts: BTreeMap<String, [usize; 2]> = BTreeMap::new();
     for (side, runs) in builds.iter().enumerate() {
         runs.iter().for_each(|run| counts.entry(naming(remove_extension(&run.path))).or_default()[side] += 1);
@@ -101,7 +106,7 @@ fn remove_numbers(path: &str, is_removed: fn(usize, usize) -> bool) -> String {
     name.trim_matches(SEPARATORS).to_owned()
 }
 
-fn are_alike_within_folders(runs: &[Run], folder: Naming) -> bool {
+fn are_alike_within_folders(runs: &[BenchmarkRun], folder: Naming) -> bool {
     let mut first_of_folder = BTreeMap::new();
     runs.iter().all(|run| {
         let shares = list_own_shares(&run.whole);
@@ -122,20 +127,20 @@ fn list_own_shares(tree: &Tree) -> BTreeMap<String, f64> {
 
 /// Splits runs whose profiles contain several Go benchmarks into one entry per benchmark. If there is only one benchmark, it keeps the
 /// whole profile, including the cost of garbage collection.
-fn split_go_benchmarks(name: String, runs: [Vec<Run>; 2], sample: f64) -> Vec<Benchmark> {
+fn split_go_benchmarks(name: String, runs: [Vec<BenchmarkRun>; 2], sample: f64) -> Vec<Benchmark> {
     let all = BTreeSet::from_iter(runs.iter().flatten().flat_map(|run| list_benchmarks(&run.whole)));
     if all.len() < 2 || runs.iter().any(Vec::is_empty) {
         return vec![Benchmark { name, runs, is_mixed: false }];
     }
     let large = list_large(&runs, &all, sample);
-    let mut by_function: BTreeMap<&str, [Vec<Run>; 2]> = BTreeMap::new();
+    let mut by_function: BTreeMap<&str, [Vec<BenchmarkRun>; 2]> = BTreeMap::new();
     for (side, runs) in runs.iter().enumerate() {
         for run in runs {
             let mut whole = split_by_benchmark(&run.whole, &large);
             let mut filtered = split_by_benchmark(&run.filtered, &large);
             // A run without samples of a benchmark still counts as a run of that benchmark, with a cost of zero.
             for function in large.iter().copied().chain([OUTSIDE]) {
-                by_function.entry(function).or_default()[side].push(Run {
+                by_function.entry(function).or_default()[side].push(BenchmarkRun {
                     path: run.path.clone(),
                     whole: whole.remove(function).unwrap_or_default(),
                     filtered: filtered.remove(function).unwrap_or_default(),
@@ -143,7 +148,7 @@ fn split_go_benchmarks(name: String, runs: [Vec<Run>; 2], sample: f64) -> Vec<Be
             }
         }
     }
-    let has_samples = |runs: &Vec<Run>| runs.iter().any(|run| run.whole.total() > 0);
+    let has_samples = |runs: &Vec<BenchmarkRun>| runs.iter().any(|run| run.whole.total() > 0);
     let mut outside = by_function.remove(OUTSIDE);
     outside.take_if(|sides| !large.is_empty() && !sides.iter().all(has_samples));
     by_function.values_mut().flatten().filter(|runs| !has_samples(runs)).for_each(Vec::clear);
@@ -159,7 +164,7 @@ fn split_go_benchmarks(name: String, runs: [Vec<Run>; 2], sample: f64) -> Vec<Be
 }
 
 /// Returns the benchmarks that have enough samples in one of the builds.
-fn list_large<'a>(builds: &[Vec<Run>; 2], all: &BTreeSet<&'a str>, sample: f64) -> BTreeSet<&'a str> {
+fn list_large<'a>(builds: &[Vec<BenchmarkRun>; 2], all: &BTreeSet<&'a str>, sample: f64) -> BTreeSet<&'a str> {
     let mut large = BTreeSet::new();
     for runs in builds {
         let mut sums: BTreeMap<&'a str, f64> = BTreeMap::new();

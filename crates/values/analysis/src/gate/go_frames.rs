@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::package::package_of;
 use flamelake_model::tree::Tree;
 
-use super::Run;
+use super::BenchmarkRun;
 
 /// The name under which the cost outside of all benchmark functions is reported, such as that of garbage collection and of helper
 /// goroutines.
@@ -53,7 +53,7 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
 
 /// Returns a regular expression for each Go module whose benchmarks ran, which matches the functions of that module. With it, callers treat
 /// the benchmarked module as the user's code, even if it is a well-known library.
-pub fn match_tested_modules(runs: &[Run]) -> BTreeSet<String> {
+pub fn list_benchmarked_module_patterns(runs: &[BenchmarkRun]) -> BTreeSet<String> {
     let benchmarks = runs.iter().flat_map(|run| list_benchmarks(&run.whole));
     let to_pattern = |benchmark: &str| {
         let parts = Vec::from_iter(package_of(benchmark).trim_end_matches("_test").split('/'));

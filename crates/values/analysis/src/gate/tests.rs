@@ -1,8 +1,8 @@
 //! Tests the gate on recorded benchmarks of github.com/google/uuid, and on synthetic files with known changes.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
-use flamelake_model::package::{Origin, Symbol};
-use flamelake_model::stack_filter::{StackFilter, write_term};
+use flamelake_model::package::{CodeOrigin, FunctionSymbol};
+use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -15,31 +15,36 @@ const SAMPLE: i64 = 10_000_000;
 /// The speed of the machine in each run, in percent.
 const SPEEDS: [i64; 6] = [100, 102, 99, 101, 98, 100];
 
-fn setup() -> GateSetup {
-    GateSetup { unit: "nanoseconds".to_owned(), profile_type: CPU.to_owned(), bound: 0.05, ..GateSetup::default() }
+fn setup() -> BenchmarkCheckSetup {
+    BenchmarkCheckSetup {
+        unit: "nanoseconds".to_owned(),
+        profile_type: CPU.to_owned(),
+        bound: 0.05,
+        ..BenchmarkCheckSetup::default()
+    }
 }
 
-fn to_run(path: &str, stacks: &[(String, i64)]) -> Run {
+fn to_run(path: &str, stacks: &[(String, i64)]) -> BenchmarkRun {
     let mut whole = Tree::new();
     stacks.iter().for_each(|(stack, value)| whole.add(stack.split(';'), *value));
-    Run { path: path.to_owned(), filtered: whole.clone(), whole }
+    BenchmarkRun { path: path.to_owned(), filtered: whole.clone(), whole }
 }
 
-fn number_files(runs: &[recorded_runs::RecordedRun]) -> Vec<Run> {
+fn number_files(runs: &[recorded_runs::RecordedRun]) -> Vec<BenchmarkRun> {
     runs.iter().enumerate().map(|(number, stacks)| to_run(&format!("{number}.pb.gz"), stacks)).collect()
 }
 
-fn read_build(build: &str) -> Vec<Run> {
+fn read_build(build: &str) -> Vec<BenchmarkRun> {
     number_files(&read_recording(&format!("verdicts/uuid-{build}")))
 }
 
-fn judge_recorded(old: &str, new: &str) -> GateReport {
-    judge_builds([read_build(old), read_build(new)], &setup())
+fn judge_recorded(old: &str, new: &str) -> BenchmarkCheckReport {
+    compare_benchmark_runs([read_build(old), read_build(new)], &setup())
 }
 
 /// Builds six runs with the given sample counts. `#` in the path and in the stacks is replaced by the number of the
 /// run.
-fn write_runs(path: &str, stacks: &[(&str, i64)]) -> Vec<Run> {
+fn write_runs(path: &str, stacks: &[(&str, i64)]) -> Vec<BenchmarkRun> {
     let run = |(number, speed): (usize, i64)| {
         let insert_number = |text: &str| text.replace('#', &number.to_string());
         let scale = |(stack, samples): &(&str, i64)| (insert_number(stack), samples * speed / 100 * SAMPLE);
@@ -48,18 +53,18 @@ fn write_runs(path: &str, stacks: &[(&str, i64)]) -> Vec<Run> {
     SPEEDS.into_iter().enumerate().map(run).collect()
 }
 
-fn checkout(path: &str, tax: i64) -> Vec<Run> {
+fn checkout(path: &str, tax: i64) -> Vec<BenchmarkRun> {
     write_runs(path, &[("main.main;main.price", 200), ("main.main;main.tax", tax)])
 }
 
-fn list_slower(report: &GateReport) -> Vec<(&str, &str)> {
+fn list_slower(report: &BenchmarkCheckReport) -> Vec<(&str, &str)> {
     report.benchmarks.iter().filter(|it| it.outcome == "slower").map(|it| (&*it.name, &*it.function)).collect()
 }
 
 #[test]
 fn a_new_function_is_named_and_the_library_explains_it() {
     let report = judge_recorded("base", "regexp");
-    let text = report.markdown();
+    let text = report.to_markdown();
     assert_eq!(list_slower(&report)[0], ("BenchmarkUUID_UnmarshalJSON", "github.com/google/uuid.looksValid"), "{text}");
     assert!(text.contains("looksValid` is new") && text.contains("`regexp.MustCompile`"), "{text}");
 }
@@ -67,7 +72,7 @@ fn a_new_function_is_named_and_the_library_explains_it() {
 #[test]
 fn one_small_benchmark_that_is_slower_is_named() {
     let report = judge_recorded("base", "sprintf");
-    let text = report.markdown();
+    let text = report.to_markdown();
     assert_eq!(list_slower(&report), [("BenchmarkUUID_URN", "github.com/google/uuid.UUID.URN")], "{text}");
     assert!(
         text.contains("\n| `BenchmarkUUID_URN` | ") && text.contains("\n| `BenchmarkUUID_MarshalJSON` | "),
@@ -79,26 +84,28 @@ fn one_small_benchmark_that_is_slower_is_named() {
 fn added_and_removed_benchmarks_are_listed_and_not_judged() {
     let added = judge_recorded("base", "added");
     let removed = judge_recorded("added", "base");
-    assert!(added.added == ["BenchmarkNewSHA1"] && removed.removed == added.added, "{}", added.markdown());
+    assert!(added.added == ["BenchmarkNewSHA1"] && removed.removed == added.added, "{}", added.to_markdown());
     for report in [added, removed] {
-        let text = report.markdown();
+        let text = report.to_markdown();
         assert!(
             list_slower(&report).is_empty() && text.contains("build, and not judged: `BenchmarkNewSHA1`"),
             "{text}"
         );
     }
-    let report = judge_builds([checkout("a/#.pb", 100), checkout("b/#.pb", 300)], &setup());
-    assert!(report.markdown().starts_with("### Flamelake: cannot tell\n\nCannot tell: the builds have no benchmark"));
+    let report = compare_benchmark_runs([checkout("a/#.pb", 100), checkout("b/#.pb", 300)], &setup());
+    assert!(
+        report.to_markdown().starts_with("### Flamelake: cannot tell\n\nCannot tell: the builds have no benchmark")
+    );
 }
 
 #[test]
 fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
     let mut runs = read_recording("verdicts/uuid-base");
-    let rounds = flamelake_testkit::rounds(60, 400);
+    let rounds = flamelake_testkit::iteration_count(60, 400);
     let fails = |seed: &u64| {
         runs.shuffle(&mut StdRng::seed_from_u64(*seed));
         let (old, new) = runs.split_at(runs.len() / 2);
-        !list_slower(&judge_builds([number_files(old), number_files(new)], &setup())).is_empty()
+        !list_slower(&compare_benchmark_runs([number_files(old), number_files(new)], &setup())).is_empty()
     };
     let alarms = Vec::from_iter((0..rounds).filter(fails));
     println!("equal builds with many benchmarks: {} of {rounds} fail", alarms.len());
@@ -113,12 +120,14 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
         number_files(&runs)
     };
     let builds = ["base", "regexp"].map(as_logrus);
-    let patterns = Vec::from_iter(match_tested_modules(&builds[1]));
+    let patterns = Vec::from_iter(list_benchmarked_module_patterns(&builds[1]));
     assert_eq!(patterns, ["^github[.]com/sirupsen/logrus(_test)?[./]"]);
-    let filter = StackFilter::parse(&write_term("as_own", &patterns[0])).unwrap();
-    let is_own = |name: &&str| filter.origin("", Symbol { name, ..Symbol::default() }) == Origin::Own;
-    let own_code = OwnCode::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
-    let report = judge_builds(builds, &GateSetup { own_code, ..setup() });
+    let filter = StackFilter::parse(&format_filter_term("as_own", &patterns[0])).unwrap();
+    let is_own = |name: &&str| {
+        filter.classify_code_origin("", FunctionSymbol { name, ..FunctionSymbol::default() }) == CodeOrigin::Own
+    };
+    let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
+    let report = compare_benchmark_runs(builds, &BenchmarkCheckSetup { own_code, ..setup() });
     assert_eq!(report.benchmarks[0].function, "github.com/sirupsen/logrus.looksValid");
 }
 
@@ -133,7 +142,7 @@ fn benchmarks_are_told_apart_by_folders_and_by_the_names_of_files() {
         ("checkout.1#.2#.cpuprofile", "render.1#.2#.cpuprofile", "checkout"),
     ] {
         let build = |tax| [checkout(slower, tax), write_runs(other, &[("main.main;main.render", 50)])].concat();
-        let report = judge_builds([build(100), build(190)], &setup());
+        let report = compare_benchmark_runs([build(100), build(190)], &setup());
         assert_eq!((list_slower(&report), report.benchmarks.len()), (vec![(name, "main.tax")], 2), "{slower}");
     }
 }
@@ -141,11 +150,11 @@ fn benchmarks_are_told_apart_by_folders_and_by_the_names_of_files() {
 #[test]
 fn names_that_say_nothing_are_runs_of_one_benchmark() {
     let lettered = |tax| {
-        let rename = |(run, letter): (Run, char)| Run { path: format!("{letter}.pb"), ..run };
+        let rename = |(run, letter): (BenchmarkRun, char)| BenchmarkRun { path: format!("{letter}.pb"), ..run };
         Vec::from_iter(checkout("", tax).into_iter().zip('a'..='z').map(rename))
     };
     for builds in [[checkout("main-#.pb", 100), checkout("branch-#.pb", 190)], [lettered(100), lettered(190)]] {
-        let report = judge_builds(builds, &setup());
+        let report = compare_benchmark_runs(builds, &setup());
         assert_eq!((list_slower(&report), report.benchmarks.len()), (vec![("", "main.tax")], 1));
     }
 }
@@ -154,9 +163,9 @@ fn names_that_say_nothing_are_runs_of_one_benchmark() {
 fn the_output_of_time_is_not_a_run() {
     let stray = to_run("time.txt", &["real", "user", "sys"].map(|word| (word.to_owned(), 19 * SAMPLE)));
     let build = |tax| [checkout("#.pb", tax), vec![stray.clone()]].concat();
-    let report = judge_builds([build(100), build(190)], &setup());
+    let report = compare_benchmark_runs([build(100), build(190)], &setup());
     assert_eq!((list_slower(&report), report.files), (vec![("", "main.tax")], [6, 6]));
-    assert!(report.markdown().contains("Skipped: `time.txt` (it has no stacks"), "{}", report.markdown());
+    assert!(report.to_markdown().contains("Skipped: `time.txt` (it has no stacks"), "{}", report.to_markdown());
 }
 
 #[test]
@@ -166,7 +175,7 @@ fn another_process_is_not_new_code() {
             ["price", "tax"].map(|leaf| format!("{process}:\"python3 pool.py\";main;{leaf}"));
         write_runs("#.txt", &[(&price_stack, 200), (&tax_stack, tax)])
     };
-    let report = judge_builds([build("process 410#", 100), build("process 420#", 160)], &setup());
+    let report = compare_benchmark_runs([build("process 410#", 100), build("process 420#", 160)], &setup());
     assert_eq!(list_slower(&report), [("", "tax")]);
 }
 
@@ -174,9 +183,10 @@ fn another_process_is_not_new_code() {
 fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
     let build = |tax| {
         let kept = write_runs("", &[("main.main;main.log", 17), ("main.main", 13)]);
-        let filter = |(run, kept): (Run, Run)| Run { filtered: kept.whole, ..run };
+        let filter = |(run, kept): (BenchmarkRun, BenchmarkRun)| BenchmarkRun { filtered: kept.whole, ..run };
         Vec::from_iter(checkout("#.pb", tax).into_iter().zip(kept).map(filter))
     };
-    let text = judge_builds([build(100), build(175)], &GateSetup { bound: 0.1, ..setup() }).markdown();
+    let text =
+        compare_benchmark_runs([build(100), build(175)], &BenchmarkCheckSetup { bound: 0.1, ..setup() }).to_markdown();
     assert!(text.starts_with("### Flamelake: not slower (the filter left out 92 % of the cost)\n"), "{text}");
 }

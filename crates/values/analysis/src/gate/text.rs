@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::{BenchmarkReport, GateReport};
+use super::{BenchmarkCheckReport, BenchmarkReport};
 use crate::amount::format_count_with_noun;
-use crate::compare::GateOutcome;
+use crate::compare::SlowdownCheckOutcome;
 use crate::markup::{format_code, format_text};
 use crate::percent::{format_change, format_percent};
 
@@ -13,27 +13,27 @@ use crate::percent::{format_change, format_percent};
 const ROWS_MAX: usize = 200;
 const NAMES_MAX: usize = 20;
 
-impl GateReport {
+impl BenchmarkCheckReport {
     /// Whether there is more than one benchmark, so that the output must name each of them.
     pub fn has_several_benchmarks(&self) -> bool {
         self.benchmarks.len() + self.added.len() + self.removed.len() > 1
     }
 
     /// Describes the outcome of the CI check over all benchmarks. `quote` escapes names for the output format.
-    pub fn state_outcome(&self, quote: impl Fn(&str) -> String) -> String {
+    pub fn describe_overall_outcome(&self, quote: impl Fn(&str) -> String) -> String {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();
         };
-        let outcome = worst.comparison.state_outcome(self.bound, &quote);
+        let outcome = worst.comparison.describe_growth_check(self.bound, &quote);
         if !self.has_several_benchmarks() {
             return outcome;
         }
         let count = |outcome: &str| self.benchmarks.iter().filter(|it| it.outcome == outcome).count();
         let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
         let name = quote(&worst.name);
-        match worst.comparison.decide(self.bound) {
-            GateOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
-            GateOutcome::NotSlower(_) => {
+        match worst.comparison.check_growth_limit(self.bound) {
+            SlowdownCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
+            SlowdownCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
                 format!("Not slower by more than {} in any of {all}.", format_percent(highs.fold(0.0, f64::max)))
             }
@@ -45,7 +45,7 @@ impl GateReport {
     }
 
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
-    pub fn list_facts(&self, quote: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn describe_inputs(&self, quote: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
         let mut facts =
             vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
@@ -68,7 +68,7 @@ impl GateReport {
     }
 
     /// Returns a comment for a pull request in GitHub's Markdown.
-    pub fn markdown(&self) -> String {
+    pub fn to_markdown(&self) -> String {
         let mut title = self.benchmarks.first().map_or("cannot tell", |worst| worst.outcome).to_owned();
         let comparisons = self.benchmarks.iter().map(|benchmark| &benchmark.comparison);
         let most_filtered = comparisons.max_by(|left, right| left.filtered_out.total_cmp(&right.filtered_out));
@@ -76,7 +76,7 @@ impl GateReport {
             let place = if self.has_several_benchmarks() { " of a benchmark" } else { "" };
             let _ = write!(title, " (the {filter}{place})");
         }
-        let mut out = format!("### Flamelake: {title}\n\n{}\n\n", self.state_outcome(format_code));
+        let mut out = format!("### Flamelake: {title}\n\n{}\n\n", self.describe_overall_outcome(format_code));
         let worst = self.benchmarks.first();
         let heading = worst.filter(|_| self.has_several_benchmarks()).map(|it| format!("{}: ", format_code(&it.name)));
         if let Some(worst) = worst {
@@ -86,7 +86,7 @@ impl GateReport {
         if heading.is_some() {
             out += &self.write_rows();
         }
-        let _ = writeln!(out, "{}\n", self.list_facts(format_code).join(" "));
+        let _ = writeln!(out, "{}\n", self.describe_inputs(format_code).join(" "));
         if let Some(worst) = worst {
             if heading.is_some() {
                 let _ = writeln!(out, "#### {}\n", format_code(&worst.name));
@@ -123,8 +123,8 @@ impl BenchmarkReport {
     /// Returns the outcome in a few words, for an allowed growth of `max_growth`. If noise prevents a decision, the text includes the
     /// largest growth that is still possible.
     pub fn describe_outcome(&self, max_growth: f64) -> String {
-        match self.comparison.decide(max_growth) {
-            GateOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
+        match self.comparison.check_growth_limit(max_growth) {
+            SlowdownCheckOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
             outcome => outcome.name().to_owned(),
         }
     }

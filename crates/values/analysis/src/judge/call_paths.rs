@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 
 use flamelake_model::common_divisor;
-use flamelake_model::package::is_own_code;
+use flamelake_model::package::is_application_code;
 use flamelake_model::tree::Tree;
 use foldhash::{HashMap, HashMapExt, HashSet};
 
@@ -117,10 +117,13 @@ impl CallPaths {
     /// Builds the shared call tree of two trees. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
         let mut paths = Tree::new();
-        let numbered = trees.map(|tree| (paths.merge_numbered(tree), tree));
+        let numbered = trees.map(|tree| (paths.merge_and_map_node_ids(tree), tree));
         let values = numbered.map(|(numbers, tree)| {
             let mut values = vec![0; paths.len() + 1];
-            numbers[1..].iter().zip(tree.iter_ids()).for_each(|(at, (.., value))| values[*at as usize] = value);
+            numbers[1..]
+                .iter()
+                .zip(tree.iter_with_name_ids())
+                .for_each(|(at, (.., value))| values[*at as usize] = value);
             values
         });
         Self::from_values(usual_sample, &paths, [&values[0], &values[1]])
@@ -143,13 +146,18 @@ impl CallPaths {
         let (paths, mut totals, stable) = if HashSet::from_iter(&stable).len() == stable.len() {
             (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
         } else {
-            let nodes = (1..).zip(paths.iter_ids()).map(|(id, (parent, name, _))| (id, parent, name, share(id)));
-            union.merge_named(nodes, |name| &*stable[name as usize]);
-            (&union, std::iter::once(0).chain(union.iter_ids().map(|node| node.2)).collect(), union.names().collect())
+            let nodes =
+                (1..).zip(paths.iter_with_name_ids()).map(|(id, (parent, name, _))| (id, parent, name, share(id)));
+            union.merge_nodes_with_name_ids(nodes, |name| &*stable[name as usize]);
+            (
+                &union,
+                std::iter::once(0).chain(union.iter_with_name_ids().map(|node| node.2)).collect(),
+                union.names().collect(),
+            )
         };
         // Children come after their parents, so one backward pass turns self values into totals.
         (1..totals.len())
-            .zip(paths.iter_ids())
+            .zip(paths.iter_with_name_ids())
             .rev()
             .for_each(|(at, (parent, ..))| totals[parent as usize] += totals[at]);
         let mut least = (SHARE_MIN * ONE) as i64;
@@ -159,7 +167,7 @@ impl CallPaths {
             least = *large.select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1;
         }
         let mut below: HashMap<usize, Vec<(&str, usize)>> = HashMap::new();
-        for (at, (parent, name, _)) in (1..).zip(paths.iter_ids()).filter(|(at, _)| totals[*at] > least) {
+        for (at, (parent, name, _)) in (1..).zip(paths.iter_with_name_ids()).filter(|(at, _)| totals[*at] > least) {
             below.entry(parent as usize).or_default().push((stable[name as usize], at));
         }
 
@@ -192,7 +200,7 @@ impl CallPaths {
             let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
             if number == self.functions.len() {
                 let work = RuntimeWork::from_function_name(name);
-                let looks_own = is_own_code(name);
+                let looks_own = is_application_code(name);
                 self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth, work, looks_own });
             }
             self.children.insert((self.parents[node], number), node);
@@ -220,7 +228,7 @@ impl CallPaths {
 
     /// Maps a tree onto the call paths, and returns its sample counts without the profiler's overhead.
     pub(crate) fn map_tree(&self, tree: &Tree) -> CostColumn {
-        let values = (1..).zip(tree.iter_ids()).map(|(node, (.., value))| (node, value.max(0) as f64));
+        let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (.., value))| (node, value.max(0) as f64));
         self.add_up(&self.locate(tree), values, self.sample)
     }
 
@@ -243,12 +251,12 @@ impl CallPaths {
         let mut known = self.known.borrow_mut();
         let mut places = Vec::with_capacity(tree.len() + 1);
         places.push(Some((0, true)));
-        for (parent, name, _) in tree.iter_ids() {
+        for (parent, name, _) in tree.iter_with_name_ids() {
             let place = places[parent as usize].and_then(|(above, is_same)| {
                 if !is_same {
                     return Some((above, false));
                 }
-                let name = tree.name(name);
+                let name = tree.name_text(name);
                 let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
                     let number = self.numbers.get(&*stable_name(name)).copied();
                     *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))

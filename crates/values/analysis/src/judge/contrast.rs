@@ -5,7 +5,7 @@
 
 use std::cell::LazyCell;
 
-use flamelake_model::package::{Origin, origin_of};
+use flamelake_model::package::{CodeOrigin, origin_of};
 
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::{ExpectedCost, KindPart};
@@ -17,10 +17,10 @@ use super::lead::{LeadFinder, LeadFunction, OWN_CODE_SHARE_MIN, SuspectFunction}
 use super::moved::MovedCost;
 use super::noise::{Variance, WeightedLevels, quantile};
 use super::objection::Objection;
-use super::own_code::OwnCode;
+use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
-use super::subject::Subject;
+use super::subject::MeasuredResource;
 use crate::amount::format_count_with_noun;
 use crate::percent::format_change;
 
@@ -130,12 +130,16 @@ pub(crate) struct ContrastSide<'a> {
     pub(crate) processes: LazyCell<Vec<CostColumn>, Box<dyn FnOnce() -> Vec<CostColumn> + 'a>>,
     /// The functions that the program's authors wrote, as opposed to libraries. They are loaded only for the candidate, and only if a
     /// function is suspected of a regression.
-    pub(crate) own_code: LazyCell<OwnCode, Box<dyn FnOnce() -> OwnCode + 'a>>,
+    pub(crate) own_code: LazyCell<ApplicationFunctions, Box<dyn FnOnce() -> ApplicationFunctions + 'a>>,
 }
 
 impl<'a> ContrastSide<'a> {
     /// Creates a baseline or a candidate from its total sample counts, without the samples of individual processes.
-    pub(crate) fn new(column: &CostColumn, usage: FleetUsage, read_own_code: impl FnOnce() -> OwnCode + 'a) -> Self {
+    pub(crate) fn new(
+        column: &CostColumn,
+        usage: FleetUsage,
+        read_own_code: impl FnOnce() -> ApplicationFunctions + 'a,
+    ) -> Self {
         Self {
             column: column.clone(),
             usage,
@@ -160,7 +164,7 @@ pub(crate) struct Contrast<'a> {
     replaced: Replacements,
     moved: MovedCost<'a>,
     occasion: ContrastPurpose,
-    subject: Subject,
+    subject: MeasuredResource,
 }
 
 impl<'a> Contrast<'a> {
@@ -168,7 +172,7 @@ impl<'a> Contrast<'a> {
     /// first.
     pub(crate) fn new(
         call_paths: &'a CallPaths,
-        subject: Subject,
+        subject: MeasuredResource,
         sides: [ContrastSide<'a>; 2],
         slices: &[&CostColumn],
         history: CostHistory<'a>,
@@ -198,7 +202,7 @@ impl<'a> Contrast<'a> {
     /// Returns how many additional samples a function needs to pass the thresholds in `bar`.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
-        let share_of_rate_min = self.subject.rate_min() / candidate.usage.together();
+        let share_of_rate_min = self.subject.rate_min() / candidate.usage.total_of_all_processes();
         self.subject.share_min().max(share_of_rate_min).max(bar.of_total) * candidate.column.total()
     }
 
@@ -226,7 +230,7 @@ impl<'a> Contrast<'a> {
         // Application code that allocates more also makes the runtime busier, for example its garbage collector. The runtime may then pass
         // the thresholds while the real cause does not. So search again with a lower minimum.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
-            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.excess());
+            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.additional_cost());
             let leads_with_cause = self.choose_leads(self.list_suspects(bar, least_of_cause));
             if leads_with_cause.first().is_some_and(|lead| lead.is_own) {
                 return Ok(leads_with_cause);
@@ -284,7 +288,7 @@ impl<'a> Contrast<'a> {
         Ok(Some(DetectedRegression {
             function,
             measured: self.name_in_profiles(lead.measured.function),
-            growth: lead.measured.growth.times(candidate.usage.together() / candidate.column.total()),
+            growth: lead.measured.growth.times(candidate.usage.total_of_all_processes() / candidate.column.total()),
             others,
             explanation: lead.explanation.clone(),
             basis: self.describe_basis(&lead.measured),
@@ -332,9 +336,10 @@ impl<'a> Contrast<'a> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
         let background = self.call_paths.list_background();
         let requests = self.grown.iter().filter(|(node, _)| !contains(&background, *node));
-        let large =
-            requests.filter(|(_, growth)| growth.actual >= DOUBT_FACTOR * growth.expected && growth.excess() >= least);
-        let (node, growth) = large.max_by(|left, right| left.1.excess().total_cmp(&right.1.excess()))?;
+        let large = requests
+            .filter(|(_, growth)| growth.actual >= DOUBT_FACTOR * growth.expected && growth.additional_cost() >= least);
+        let (node, growth) =
+            large.max_by(|left, right| left.1.additional_cost().total_cmp(&right.1.additional_cost()))?;
         Some((self.call_paths.name(*node), *growth))
     }
 
@@ -408,7 +413,7 @@ impl<'a> Contrast<'a> {
         let expectation = self.expect(function);
         let growth_in = |column: &CostColumn| expectation.growth_in(&expectation.judged, column);
         let growth @ CostGrowth { actual, expected } = growth_in(after);
-        let excess = growth.excess();
+        let excess = growth.additional_cost();
         // Some of the function's call paths have no unchanged code to be compared with. They are assumed not to have grown.
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
@@ -447,8 +452,9 @@ impl<'a> Contrast<'a> {
         };
         // A growth that fades over time is only a warm-up. After a start, a just-in-time compiler is busy for minutes, and cold code and
         // cold caches cost extra.
-        let level =
-            |period: Option<&CostColumn>| period.map_or(0.0, |column| growth_in(column).excess() / column.total());
+        let level = |period: Option<&CostColumn>| {
+            period.map_or(0.0, |column| growth_in(column).additional_cost() / column.total())
+        };
         let fades = || level(self.periods.last()) < (1.0 - SHOWN_FRACTION_MIN) * level(self.periods.first());
         let is_early = matches!(self.occasion, ContrastPurpose::Release { is_early: true, .. });
         let processes = &self.sides[1].processes;
@@ -459,7 +465,7 @@ impl<'a> Contrast<'a> {
             (Objection::UnclearWork, &|| actual - expectation.cost_at_quantile(after, GENEROUS) < excess / 2.0),
             (Objection::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
             (Objection::Moved, &|| self.moved.moved_into(function, &expectation.judged, after) > excess / 2.0),
-            (Objection::WarmUp, &|| is_early && (origin_of(&function.name) == Origin::Runtime || fades())),
+            (Objection::WarmUp, &|| is_early && (origin_of(&function.name) == CodeOrigin::Runtime || fades())),
             (Objection::Noise, &|| is_noise(0.0)),
             (Objection::FasterNeighbour, &|| self.has_faster_neighbour(function, actual / expected, DOMINANT_SHARE)),
             (Objection::OddProcess, &|| processes.iter().filter(shows).count() * 4 < processes.len() * 3),
@@ -495,7 +501,7 @@ impl<'a> Contrast<'a> {
 
     /// Whether most of a function's additional cost has only moved there from other call paths.
     pub(crate) fn has_moved(&self, SuspectFunction { function, growth }: &SuspectFunction<'_>) -> bool {
-        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess() / 2.0
+        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.additional_cost() / 2.0
     }
 
     /// Whether the function may only seem to have grown by `factor`, because the code that it is compared with became faster. Two

@@ -1,7 +1,7 @@
 //! Explains the growth of a function: the library or runtime function that has the additional cost, and the line that
 //! calls it.
 
-use flamelake_model::stack_filter::write_term;
+use flamelake_model::stack_filter::format_filter_term;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,16 +35,16 @@ impl Explanation {
     }
 
     /// Returns a stack filter that keeps only the stacks through the callee with the additional cost. Query the function's source lines
-    /// with it, and pass them to [`Self::choose_place`]. The filter is empty if there is no such callee.
-    pub fn write_line_filter(&self) -> String {
+    /// with it, and pass them to [`Self::choose_source_line`]. The filter is empty if there is no such callee.
+    pub fn build_callee_stack_filter(&self) -> String {
         match self.callee() {
             "" => String::new(),
-            callee => write_term("focus", &format!("name:{callee}")),
+            callee => format_filter_term("focus", &format!("name:{callee}")),
         }
     }
 
     /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
-    pub fn choose_place(&mut self, lines: &[LineRow]) {
+    pub fn choose_source_line(&mut self, lines: &[LineRow]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(RuntimeWork::GarbageCollection | RuntimeWork::Compilation)) {
             return;

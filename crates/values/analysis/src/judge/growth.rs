@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::subject::Subject;
-use crate::amount::format_reading;
+use super::subject::MeasuredResource;
+use crate::amount::format_rate_or_amount;
 use crate::percent::format_percent;
 
 /// The average resource usage of a set of processes within a time span.
@@ -17,7 +17,7 @@ pub struct FleetUsage {
 
 impl FleetUsage {
     /// The value of all processes together.
-    pub fn together(self) -> f64 {
+    pub fn total_of_all_processes(self) -> f64 {
         self.per_process * self.processes
     }
 }
@@ -33,13 +33,13 @@ pub struct CostGrowth {
 
 impl CostGrowth {
     /// The additional cost.
-    pub fn excess(self) -> f64 {
+    pub fn additional_cost(self) -> f64 {
         self.actual - self.expected
     }
 
     /// The additional cost as a fraction of the mean of the actual and the expected cost. It is 2 for a new function.
     pub(crate) fn rise(self) -> f64 {
-        self.excess() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
+        self.additional_cost() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
     /// Whether the function had practically no cost before: at most a thousandth of its cost now. Exactly 0 is not required, because a few
@@ -57,8 +57,8 @@ impl CostGrowth {
     }
 
     /// States the growth of a function, as the rest of a sentence that begins with its name. `amount` is the additional cost.
-    pub(crate) fn describe(self, subject: Subject, amount: &str) -> String {
-        let verb = if subject == Subject::Allocations { "allocates" } else { "costs" };
+    pub(crate) fn describe(self, subject: MeasuredResource, amount: &str) -> String {
+        let verb = if subject == MeasuredResource::Allocations { "allocates" } else { "costs" };
         match self.actual / self.expected {
             _ if self.is_new() => format!("is new and {verb} {amount}"),
             // With such a large factor, the old cost is only a few samples. That is too few to state the factor precisely.
@@ -77,9 +77,9 @@ pub(crate) fn describe_indirect_growth(amount: &str) -> String {
 }
 
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.
-pub(crate) fn format_rate(subject: Subject, per_second: f64) -> String {
-    let (amount, unit) = subject.to_rate(per_second);
-    format_reading(amount, unit)
+pub(crate) fn format_rate(subject: MeasuredResource, per_second: f64) -> String {
+    let (amount, unit) = subject.to_display_rate(per_second);
+    format_rate_or_amount(amount, unit)
 }
 
 /// Returns a sentence saying that all code below the request handler `handler` grew by `fraction`.

@@ -19,7 +19,7 @@ use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::ExpectedCost;
 use super::explanation::Explanation;
 use super::growth::CostGrowth;
-use super::own_code::OwnCode;
+use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
@@ -51,7 +51,7 @@ impl SuspectFunction<'_> {
     /// Scores how well this function explains a regression. The score is high if the function has much additional cost and little other
     /// cost. It is the square of the additional cost divided by its sampling variance.
     fn score(&self) -> f64 {
-        self.growth.excess().powi(2) / (self.growth.actual + self.growth.expected)
+        self.growth.additional_cost().powi(2) / (self.growth.actual + self.growth.expected)
     }
 
     /// Whether the paths `inside`, a subset of the function's paths, have most of its additional cost.
@@ -59,7 +59,7 @@ impl SuspectFunction<'_> {
         let share_inside =
             before.cost_of_paths(inside) / before.cost_of_paths(&self.function.paths).max(f64::MIN_POSITIVE);
         let excess_inside = after.cost_of_paths(inside) - share_inside * self.growth.expected;
-        excess_inside > MOST * self.growth.excess()
+        excess_inside > MOST * self.growth.additional_cost()
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) struct LeadFinder<'a, 'b> {
     /// The baseline and the candidate.
     pub(crate) sides: [&'b CostColumn; 2],
     pub(crate) replaced: &'b Replacements,
-    pub(crate) own_code: &'b OwnCode,
+    pub(crate) own_code: &'b ApplicationFunctions,
     /// Returns the prediction of what a function would cost if its code were unchanged.
     pub(crate) expect: &'b dyn Fn(&Function) -> ExpectedCost,
 }
@@ -129,7 +129,7 @@ impl<'a> LeadFinder<'a, '_> {
         // Nearly all functions call into the runtime. So the runtime explains the growth of an application function only if their shared
         // cost is most of that growth.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
-            return shared_cost > MOST * other.growth.excess();
+            return shared_cost > MOST * other.growth.additional_cost();
         }
         shared_cost > 0.0 || other.function.name == lead.source.function.name
     }
@@ -187,7 +187,7 @@ impl<'a> LeadFinder<'a, '_> {
         if source.growth.is_new() || self.find_cause(source).is_some() {
             return false;
         }
-        let excess = source.growth.excess();
+        let excess = source.growth.additional_cost();
         let is_caller_large = after.cost_of_paths(&caller.paths) - excess > CALLER_SIZE_MAX * excess;
 
         let mut cost_of_calls = 0.0;
@@ -308,7 +308,8 @@ impl<'a> LeadFinder<'a, '_> {
         };
         let new_callees = self.replaced.new.iter().filter(|(new, old)| {
             let saved = old.map_or(0.0, |old| before.cost_of(&call_paths.subtree(old)) * growth_of_work);
-            contains(&function.paths, call_paths.parent(*new)) && cost(*new) - saved > MOST * measured.growth.excess()
+            contains(&function.paths, call_paths.parent(*new))
+                && cost(*new) - saved > MOST * measured.growth.additional_cost()
         });
         let new_callee = new_callees.max_by(|left, right| cost(left.0).total_cmp(&cost(right.0)));
         let name_of = |node: Option<usize>| node.map_or("", |node| call_paths.name(node)).to_owned();
@@ -322,7 +323,7 @@ impl<'a> LeadFinder<'a, '_> {
         };
         let library_calls = (1..call_paths.count_nodes()).filter(is_library_call);
         let growths = library_calls.map(|node| (node, excess.cost_of(&call_paths.subtree(node))));
-        let library = self.find_largest_above(growths, MOST * measured.growth.excess());
+        let library = self.find_largest_above(growths, MOST * measured.growth.additional_cost());
 
         Explanation {
             cause,
@@ -339,9 +340,9 @@ impl<'a> LeadFinder<'a, '_> {
 /// it to the front.
 fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
-    let least = OWN_CODE_SHARE_MIN * first.measured.growth.excess();
+    let least = OWN_CODE_SHARE_MIN * first.measured.growth.additional_cost();
     let is_cause = |lead: &LeadFunction<'_>| {
-        lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.excess() >= least
+        lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.additional_cost() >= least
     };
     if let Some(position) = leads.iter().position(is_cause) {
         leads[..=position].rotate_right(1);
@@ -364,7 +365,7 @@ fn find_caller_of_new<'a>(
         let growth_below: f64 = calls_from_outside.map(|path| excess.cost_of(path)).sum();
         !other.growth.is_new()
             && growth_below >= NEARLY_ALL * excess.total()
-            && other.growth.expected <= CALLER_SIZE_MAX * other.growth.excess()
+            && other.growth.expected <= CALLER_SIZE_MAX * other.growth.additional_cost()
     };
     suspects.iter().filter(is_close_caller).map(|caller| caller.function).max_by_key(|function| function.depth)
 }

@@ -13,14 +13,14 @@ use super::names::{is_task_frame, stable_name};
 /// The set of functions that a program's authors wrote, as opposed to libraries and the runtime. The default value guesses this from
 /// function names.
 #[derive(Clone, Debug, Default)]
-pub struct OwnCode {
+pub struct ApplicationFunctions {
     names: HashSet<String>,
     /// Whether some of `names` have no package. If so, the query must have recognised application code by its source files, so names
     /// without a package can be classified too.
     has_bare_names: bool,
 }
 
-impl OwnCode {
+impl ApplicationFunctions {
     /// Creates the set from the names of the functions that pass the stack filter `own`.
     pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         let names = HashSet::from_iter(names.into_iter().map(|name| stable_name(name).into_owned()));

@@ -59,7 +59,7 @@ impl RuntimeWork {
     }
 
     /// A regular expression for the functions that collect garbage.
-    pub fn match_collectors() -> String {
+    pub fn garbage_collector_regex() -> String {
         let escape = |name: &&str| name.replace('.', "[.]").replace('(', "[(]").replace(')', "[)]");
         format!("({})$", COLLECTORS.iter().chain(OTHER_COLLECTORS).map(escape).collect::<Vec<_>>().join("|"))
     }

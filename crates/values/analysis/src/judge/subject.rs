@@ -1,14 +1,14 @@
 //! The kinds of measurement that are checked for findings, and the smallest change of each that is reported.
 
-use flamelake_model::is_state;
+use flamelake_model::is_snapshot_type;
 
-use crate::kind::{is_same_kind, usual_type};
+use crate::kind::{is_same_measurement, most_common_profile_type};
 
 const MIB: f64 = 1_048_576.0;
 
 /// The quantity that a profile type measures, among those that are checked for findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
+pub enum MeasuredResource {
     /// CPU time in nanoseconds.
     Cpu,
     /// Elapsed time in nanoseconds. It is checked for regressions only in services that have no CPU profiles.
@@ -25,13 +25,13 @@ pub enum Subject {
     LeakedGoroutines,
 }
 
-impl Subject {
+impl MeasuredResource {
     /// The measurements in which a release is checked for regressions, the most important first.
-    pub const COSTS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
+    pub const CHECKED_FOR_REGRESSIONS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
 
     /// Classifies a profile type ID. Returns `None` for a type that is not checked for findings.
     pub fn from_profile_type(profile_type: &str) -> Option<Self> {
-        let is = |kind: &str| is_same_kind(profile_type, usual_type(kind));
+        let is = |kind: &str| is_same_measurement(profile_type, most_common_profile_type(kind));
         let mut parts = profile_type.split(':');
         let [name, sample_type, unit] = [(); 3].map(|()| parts.next().unwrap_or_default().replace(['_', '-'], ""));
         match () {
@@ -43,13 +43,13 @@ impl Subject {
             () if is("alloc") => Some(Self::Allocations),
             () if is("memory") => Some(Self::Memory),
             () if is("goroutines") => Some(Self::Goroutines),
-            () => (unit == "bytes" && is_state(profile_type)).then_some(Self::SampledMemory),
+            () => (unit == "bytes" && is_snapshot_type(profile_type)).then_some(Self::SampledMemory),
         }
     }
 
     /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores. Returns the
     /// value and the unit.
-    pub fn to_rate(self, per_second: f64) -> (f64, &'static str) {
+    pub fn to_display_rate(self, per_second: f64) -> (f64, &'static str) {
         match self {
             Self::Cpu => (per_second / 1e9, "cores"),
             Self::Wall => (per_second / 1e9, "seconds/s"),
@@ -91,17 +91,17 @@ mod tests {
     #[test]
     fn types_of_all_agents_have_their_subject() {
         for (id, expected) in [
-            ("process_cpu:cpu:nanoseconds:cpu:nanoseconds", Some(Subject::Cpu)),
+            ("process_cpu:cpu:nanoseconds:cpu:nanoseconds", Some(MeasuredResource::Cpu)),
             ("process_cpu:samples:count:cpu:nanoseconds", None),
-            ("wall:wall:nanoseconds:wall:nanoseconds", Some(Subject::Wall)),
-            ("memory:alloc_in_new_tlab_bytes:bytes:space:bytes", Some(Subject::Allocations)),
-            ("memory:inuse_space:bytes:space:bytes", Some(Subject::Memory)),
-            ("memory:live_bytes:bytes:space:bytes", Some(Subject::SampledMemory)),
+            ("wall:wall:nanoseconds:wall:nanoseconds", Some(MeasuredResource::Wall)),
+            ("memory:alloc_in_new_tlab_bytes:bytes:space:bytes", Some(MeasuredResource::Allocations)),
+            ("memory:inuse_space:bytes:space:bytes", Some(MeasuredResource::Memory)),
+            ("memory:live_bytes:bytes:space:bytes", Some(MeasuredResource::SampledMemory)),
             ("memory:inuse_objects:count:space:bytes", None),
-            ("goroutines:goroutine:count:goroutine:count", Some(Subject::Goroutines)),
-            ("goroutine_leak:goroutineleak:count:goroutineleak:count", Some(Subject::LeakedGoroutines)),
+            ("goroutines:goroutine:count:goroutine:count", Some(MeasuredResource::Goroutines)),
+            ("goroutine_leak:goroutineleak:count:goroutineleak:count", Some(MeasuredResource::LeakedGoroutines)),
         ] {
-            assert_eq!(Subject::from_profile_type(id), expected, "{id}");
+            assert_eq!(MeasuredResource::from_profile_type(id), expected, "{id}");
         }
     }
 }

@@ -43,7 +43,7 @@ fn owned(types: &[&str]) -> Vec<String> {
 }
 
 fn resolve(name: &str, types: &[&str]) -> Result<Vec<String>, Vec<String>> {
-    resolve_kind(name, &owned(types)).map_err(|kinds| kinds.into_iter().map(|kind| kind.name).collect())
+    resolve_profile_types(name, &owned(types)).map_err(|kinds| kinds.into_iter().map(|kind| kind.name).collect())
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_missing_kind_falls_back_only_to_its_family() {
     assert_eq!(resolve("cpu", &[OTLP_WALL, GO_HEAP]), Ok(Vec::new()));
     assert_eq!(resolve("", &[GO_HEAP, NODE_HEAP]), Ok(owned(&[GO_HEAP, NODE_HEAP])));
     assert_eq!(resolve("", &[OTLP_WALL, GO_HEAP]), Ok(owned(&[OTLP_WALL])));
-    assert_eq!([usual_type("heap"), usual_type("bananas")], [GO_HEAP, CPU]);
+    assert_eq!([most_common_profile_type("heap"), most_common_profile_type("bananas")], [GO_HEAP, CPU]);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn memory_of_a_jvm_without_live_bytes_is_its_allocations() {
 
 #[test]
 fn every_listed_name_resolves_to_its_types() {
-    let kinds = list_kinds(&owned(&ALL));
+    let kinds = group_types_by_measurement(&owned(&ALL));
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
     assert_eq!(names[..7], ["cpu", "wall", "memory", "alloc", "goroutines", "mutex", "block"]);
     assert_eq!(
@@ -112,10 +112,10 @@ fn all_types_of_a_kind_are_states_or_none_is() {
     for known in &KNOWN {
         for sample_type in known.sample_types {
             let id = format!("{}:{sample_type}:{}::", known.names[0], parts(known.usual)[2]);
-            assert!(is_same_kind(&id, known.usual), "{id}");
+            assert!(is_same_measurement(&id, known.usual), "{id}");
         }
     }
-    assert!(!is_same_kind("allocations:space:bytes::", GO_HEAP));
+    assert!(!is_same_measurement("allocations:space:bytes::", GO_HEAP));
 }
 
 #[test]
@@ -127,13 +127,17 @@ fn one_of_two_equal_measurements_is_preferred() {
         (CPU, SAMPLES, [false, false]),
         (CPU, CPU, [false, false]),
     ] {
-        assert_eq!([supersedes(one, other), supersedes(other, one)], expected, "{one} {other}");
+        assert_eq!([is_preferred_duplicate(one, other), is_preferred_duplicate(other, one)], expected, "{one} {other}");
     }
-    assert!(is_same_family(CPU, SAMPLES) && !is_same_family(CPU, OTLP_WALL) && !is_same_family(GO_HEAP, GO_ALLOC));
+    assert!(
+        is_related_measurement(CPU, SAMPLES)
+            && !is_related_measurement(CPU, OTLP_WALL)
+            && !is_related_measurement(GO_HEAP, GO_ALLOC)
+    );
 }
 
 #[test]
 fn time_in_another_unit_is_read_before_the_samples_beside_it() {
     let types = ["wall:samples:count:wall:microseconds", "wall:wall:microseconds:wall:microseconds"].map(str::to_owned);
-    assert_eq!(resolve_kind("wall", &types), Ok(vec![types[1].clone()]));
+    assert_eq!(resolve_profile_types("wall", &types), Ok(vec![types[1].clone()]));
 }

@@ -35,7 +35,7 @@ pub struct Deviation {
 
 /// The usual level of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Level {
+pub struct UsualLevel {
     /// The median of the series.
     pub value: f64,
     spread: f64,
@@ -59,7 +59,7 @@ fn median(values: &[f64]) -> f64 {
     sorted[sorted.len() / 2]
 }
 
-impl Level {
+impl UsualLevel {
     /// Computes the usual level of `values`. Returns `None` if there are too few values.
     pub fn from_values(values: &[f64]) -> Option<Self> {
         let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
@@ -90,7 +90,7 @@ impl Level {
 
 /// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. If so, returns
 /// the medians of the first and the last quarter.
-pub fn find_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
+pub fn find_steady_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
@@ -105,7 +105,7 @@ mod tests {
 
     fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
-        let level = Level::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+        let level = UsualLevel::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
         level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
     }
 
@@ -121,7 +121,8 @@ mod tests {
 
     #[test]
     fn only_a_steady_rise_is_growth() {
-        let of = |value: fn(f64) -> f64| find_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
+        let of =
+            |value: fn(f64) -> f64| find_steady_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
         assert_eq!(of(|at| 20.0 + at), Some([25.0, 55.0]));
         assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
         assert_eq!(of(|at| 1000.0 + at), None);

@@ -28,7 +28,7 @@ impl RequestId {
     }
 
     /// Returns the name and the value of the label that selects the samples of this request.
-    pub fn label(&self) -> (&'static str, &str) {
+    pub fn label_name_and_value(&self) -> (&'static str, &str) {
         match self {
             Self::Trace(id) => ("trace_id", id),
             Self::Span(id) => ("span_id", id),
@@ -44,9 +44,12 @@ mod tests {
     fn ids_are_found_as_people_paste_them() {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
         for text in [trace.to_uppercase(), format!("traceparent: 00-{trace}-00f067aa0ba902b7-01")] {
-            assert_eq!(RequestId::parse(&text).unwrap().label(), ("trace_id", trace));
+            assert_eq!(RequestId::parse(&text).unwrap().label_name_and_value(), ("trace_id", trace));
         }
-        assert_eq!(RequestId::parse(" 00f067aa0ba902b7\n").unwrap().label(), ("span_id", "00f067aa0ba902b7"));
+        assert_eq!(
+            RequestId::parse(" 00f067aa0ba902b7\n").unwrap().label_name_and_value(),
+            ("span_id", "00f067aa0ba902b7")
+        );
         for text in ["", "checkout", "0000000000000000", &trace[1..]] {
             assert!(RequestId::parse(text).is_err(), "{text}");
         }

@@ -53,7 +53,7 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
 
 /// Lists the kinds of profile that the service's SDK supports but that are not in `sent`, each with instructions for enabling it.
 /// `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
-pub fn list_missing(service: &str, sdk_label_values: &[&str], sent: &[Topic]) -> Vec<MissingKind> {
+pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], sent: &[Topic]) -> Vec<MissingKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
     let describe = |&(topic, how): &(Topic, &str)| {
@@ -75,9 +75,10 @@ mod tests {
 
     #[test]
     fn advice_is_for_the_sdk_and_for_what_is_missing() {
-        let python = list_missing("recs", &["com.grafana.pyroscope/python"], &[Topic::Cpu, Topic::Memory]);
+        let python =
+            list_missing_profile_kinds("recs", &["com.grafana.pyroscope/python"], &[Topic::Cpu, Topic::Memory]);
         assert!(python.len() == 1 && python[0].text.contains("oncpu=False"), "{python:?}");
-        assert_eq!(list_missing("shop", &["gospy"], &[Topic::Cpu, Topic::Waiting]).len(), 3);
-        assert_eq!(list_missing("native", &[], &[Topic::Cpu])[0].topic, Topic::Waiting);
+        assert_eq!(list_missing_profile_kinds("shop", &["gospy"], &[Topic::Cpu, Topic::Waiting]).len(), 3);
+        assert_eq!(list_missing_profile_kinds("native", &[], &[Topic::Cpu])[0].topic, Topic::Waiting);
     }
 }

@@ -5,9 +5,9 @@ use flamelake_model::ProfileType;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kind::{Kind, is_same_family, list_kinds, usual_type};
-use crate::reading::rate_unit;
-use crate::type_name::unit_of;
+use crate::kind::{MeasurementKind, group_types_by_measurement, is_related_measurement, most_common_profile_type};
+use crate::reading::rate_unit_and_factor;
+use crate::type_name::sample_unit_of;
 
 /// The labels that name the endpoint of a sample, the best first.
 pub const ENDPOINT_LABELS: [&str; 9] = [
@@ -47,10 +47,10 @@ pub enum Topic {
 
 impl Topic {
     /// Returns the topic under which the service overview shows a kind of measurement.
-    pub fn from_kind(kind: &Kind) -> Self {
+    pub fn from_kind(kind: &MeasurementKind) -> Self {
         let id = &kind.types[0];
-        let is_like = |name: &str| is_same_family(usual_type(name), id);
-        let unit = ProfileType::parse(id).map(|id| rate_unit(&id).0).unwrap_or_default();
+        let is_like = |name: &str| is_related_measurement(most_common_profile_type(name), id);
+        let unit = ProfileType::parse(id).map(|id| rate_unit_and_factor(&id).0).unwrap_or_default();
         match unit.as_str() {
             "cores" => Self::Cpu,
             "seconds/s" => Self::Waiting,
@@ -65,18 +65,18 @@ impl Topic {
 
 /// Returns the kinds of measurement among the profile type IDs in `types`, sorted by topic. If a profile has both a count and another unit,
 /// the count is left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
-pub fn list_main_kinds(types: &[String]) -> Vec<Kind> {
-    let is_count = |id: &str| unit_of(id) == "count";
+pub fn list_overview_measurement_kinds(types: &[String]) -> Vec<MeasurementKind> {
+    let is_count = |id: &str| sample_unit_of(id) == "count";
     let has_amount =
         |id: &str| types.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
-    let mut kinds = list_kinds(types);
+    let mut kinds = group_types_by_measurement(types);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
     kinds.sort_by_key(Topic::from_kind);
     kinds
 }
 
 /// Returns the display name of a kind of measurement.
-pub fn title_of(kind: &str) -> &str {
+pub fn measurement_display_name(kind: &str) -> &str {
     match kind {
         "cpu" => "CPU",
         "wall" => "Wall clock",
@@ -91,12 +91,12 @@ pub fn title_of(kind: &str) -> &str {
 
 /// Whether a kind of measurement, such as wall-clock time, includes idle threads that wait for work. The idle time of those threads then
 /// hides the waiting that slows requests down.
-pub fn has_idle_threads(kind: &Kind) -> bool {
-    Topic::from_kind(kind) == Topic::Waiting && !is_lock(&kind.name)
+pub fn has_idle_threads(kind: &MeasurementKind) -> bool {
+    Topic::from_kind(kind) == Topic::Waiting && !measures_lock_waiting(&kind.name)
 }
 
 /// Whether a kind measures only the waiting for locks.
-pub fn is_lock(kind: &str) -> bool {
+pub fn measures_lock_waiting(kind: &str) -> bool {
     kind.starts_with("mutex") || kind.split([':', '_', '-']).any(|word| word == "lock")
 }
 
@@ -116,7 +116,7 @@ mod tests {
             "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
             "process_cpu:samples:count:cpu:nanoseconds",
         ];
-        let kinds = list_main_kinds(&types.map(str::to_owned));
+        let kinds = list_overview_measurement_kinds(&types.map(str::to_owned));
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
         assert_eq!(names, ["cpu", "mutex", "block", "memory", "goroutines"]);
         assert_eq!(Vec::from_iter(kinds.iter().map(has_idle_threads)), [false, false, true, false, false]);

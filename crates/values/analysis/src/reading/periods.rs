@@ -6,7 +6,7 @@
 //! The start and the end of the profiled time need a correction. Suppose that two pods run all the time, but the first push of one comes 10
 //! s after that of the other. Both are counted from the earlier push, because they would otherwise add up to less than two pods.
 
-use flamelake_model::coverage::{PushSummary, SILENCE_MAX_MS};
+use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 /// A gap between two pushes that is longer than this always counts as a pause, even if such gaps occur regularly. The value allows for one
 /// scrape per hour.
@@ -36,7 +36,7 @@ const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ActivePeriod {
+pub struct PushPeriod {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
@@ -63,26 +63,26 @@ pub struct ActivePeriod {
     closing_ms: i64,
 }
 
-impl ActivePeriod {
+impl PushPeriod {
     /// Returns the length of the time that the profiles represent, in milliseconds.
-    pub fn held_ms(&self) -> i64 {
+    pub fn represented_duration_ms(&self) -> i64 {
         self.until_ms - self.from_ms
     }
 
     /// Returns the running time in this period, added up over all processes that push with the same labels. For example, four workers that
     /// run for a minute give 240,000 ms.
     pub(super) fn process_ms(&self) -> f64 {
-        (self.duration_ns as f64 / 1e6 * self.weight).max(self.held_ms() as f64)
+        (self.duration_ns as f64 / 1e6 * self.weight).max(self.represented_duration_ms() as f64)
     }
 
     /// Returns the number of processes with the same labels that ran at once.
     pub(super) fn count_processes(&self) -> f64 {
-        self.process_ms() / self.held_ms().max(1) as f64
+        self.process_ms() / self.represented_duration_ms().max(1) as f64
     }
 
     /// Changes the start and end of the period, and adjusts the weight so that the rate stays the same.
     fn hold(&mut self, from_ms: i64, until_ms: i64) {
-        self.weight *= (until_ms - from_ms) as f64 / self.held_ms() as f64;
+        self.weight *= (until_ms - from_ms) as f64 / self.represented_duration_ms() as f64;
         self.from_ms = from_ms;
         self.until_ms = until_ms;
     }
@@ -136,7 +136,7 @@ impl Rhythm<'_> {
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
         let later = self.within(at + 1).or_else(|| self.after(at + 1));
         let is_alike = |other: i64| gap.max(other) as f64 <= gap.min(other) as f64 * RHYTHM_FACTOR;
-        self.0[at + 1].first_ms <= self.0[at].end_ms.saturating_add(SILENCE_MAX_MS)
+        self.0[at + 1].first_ms <= self.0[at].end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS)
             || self.1.is_some_and(|sampled| gap <= 2 * sampled.silence_ms)
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
@@ -154,7 +154,7 @@ impl Rhythm<'_> {
     }
 }
 
-/// Converts each summary of consecutive pushes into an [`ActivePeriod`], which says how much time those pushes represent. The caller fills
+/// Converts each summary of consecutive pushes into an [`PushPeriod`], which says how much time those pushes represent. The caller fills
 /// in each period's `sum`. No period extends far beyond `range_end_ms`.
 ///
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
@@ -164,7 +164,7 @@ pub(super) fn hold_summaries(
     are_states: bool,
     kept_share: f64,
     range_end_ms: i64,
-) -> Vec<ActivePeriod> {
+) -> Vec<PushPeriod> {
     let sampled = Sampled::new(summaries, kept_share);
     let rhythm = Rhythm(summaries, sampled);
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
@@ -179,7 +179,7 @@ pub(super) fn hold_summaries(
         let until_ms = first_ms;
         let opening_ms = 0;
         let closing_ms = 0;
-        let mut period = ActivePeriod {
+        let mut period = PushPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -211,27 +211,32 @@ pub(super) fn hold_summaries(
             period.opening_ms = sampled.map(|gaps| gaps.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
         }
         if !are_states {
-            let weight = period.held_ms() as f64 / duration_ms;
+            let weight = period.represented_duration_ms() as f64 / duration_ms;
             // Overlapping profiles come from several processes with the same labels. Each must count in full, so their weight is at least
             // 1.
             period.weight = if fits(period.until_ms) { weight } else { weight.max(1.0) };
         }
-        period.hold(first_ms, period.until_ms.min(range_end_ms.max(last_ms).saturating_add(SILENCE_MAX_MS)));
+        period.hold(
+            first_ms,
+            period.until_ms.min(range_end_ms.max(last_ms).saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS)),
+        );
         period
     };
     summaries.iter().enumerate().map(period).collect()
 }
 
 /// Like [`hold_summaries`], for a pool: a precomputed sum over many similar processes. All its profiles have the given `weight`.
-pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
-    let mut periods: Vec<ActivePeriod> = Vec::with_capacity(summaries.len());
+pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<PushPeriod> {
+    let mut periods: Vec<PushPeriod> = Vec::with_capacity(summaries.len());
     for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
         // The summed processes end their last profiles at different times, so the last period has no clear end. Choose the end so that the
         // period shows as many processes as the previous one.
-        let even_ms = |before: &ActivePeriod| {
-            first_ms + (before.held_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64) as i64
+        let even_ms = |before: &PushPeriod| {
+            first_ms
+                + (before.represented_duration_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64)
+                    as i64
         };
         let until_ms = next_ms
             .unwrap_or_else(|| periods.last().map_or(end_ms, even_ms).min(2 * end_ms - last_ms).max(last_ms + 1));
@@ -239,7 +244,7 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        periods.push(ActivePeriod {
+        periods.push(PushPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -258,7 +263,7 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
 
 /// Like [`hold_summaries`], for profiles that were added up per hour. Such a sum already records the time that it represents. Its total
 /// duration shows how many processes ran in that time.
-pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
+pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<PushPeriod> {
     let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
         let until_ms = if duration_ns > 0 { end_ms } else { first_ms };
@@ -266,7 +271,7 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActiveP
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        ActivePeriod {
+        PushPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -285,20 +290,20 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActiveP
 
 /// Returns the time spans that any of the periods cover, and extends some periods to the edges of these spans. If a process was already
 /// running when a span began, its first period is extended back to that start. The same applies at the end of a span.
-pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
+pub(super) fn extend_to_edges(periods: &mut [&mut PushPeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
-    let span_of = |period: &ActivePeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
+    let span_of = |period: &PushPeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
     // To decide which processes still ran at the end of a span, find when profiling in the span really ended, at most `range_end_ms`. The
     // span itself can end later, because a scrape represents more time than it measured, or a long profile reaches beyond the range. That
     // must not make the other processes look stopped.
     let mut measured_ends = vec![i64::MIN; spans.len()];
-    for period in periods.iter().filter(|period| period.held_ms() > 0) {
+    for period in periods.iter().filter(|period| period.represented_duration_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(period)];
         *end_ms = period.end_ms.min(range_end_ms).max(*end_ms);
     }
     let is_near =
         |missing_ms: i64, interval_ms: i64| interval_ms > 0 && (missing_ms as f64) < interval_ms as f64 * EDGE_PART;
-    for period in periods.iter_mut().filter(|period| period.held_ms() > 0) {
+    for period in periods.iter_mut().filter(|period| period.represented_duration_ms() > 0) {
         let at = span_of(period);
         let (from_ms, until_ms) = spans[at];
         // Do not extend a process's only profile if the span is long. A running process would have pushed again, so the profile is a

@@ -1,13 +1,13 @@
 //! Determines which fraction of a process's profiles was stored, when sampling rules drop profiles during ingestion
 //! (docs/ingest.md#usage-groups-and-sampling).
 
-use flamelake_model::coverage::GroupSums;
+use flamelake_model::coverage::GroupSumsByPushSummary;
 
-use super::{Note, Process};
+use super::{Note, ProcessPushes};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied. Each group has `labels` group-by values,
 /// followed by the rule's annotation with that fraction. This function removes the annotations from the groups.
-pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64 {
+pub(super) fn take_kept_share(groups: &mut Vec<GroupSumsByPushSummary>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
@@ -17,7 +17,7 @@ pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64
         let is_same = next.group == sums.group;
         if is_same {
             sums.sums.append(&mut next.sums);
-            GroupSums::normalise(&mut sums.sums);
+            GroupSumsByPushSummary::sort_and_combine(&mut sums.sums);
         }
         is_same
     });
@@ -32,7 +32,7 @@ fn probability(annotation: &str) -> Option<f64> {
 }
 
 /// Returns a warning if sampling rules have dropped profiles of some of the processes.
-pub(super) fn sampling_note(processes: &[Process]) -> Option<Note> {
+pub(super) fn sampling_note(processes: &[ProcessPushes]) -> Option<Note> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
     let percent = (lowest * 1e5).round() / 1e3;

@@ -1,10 +1,10 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{GroupTally, Measure, Process, Readings, Steps};
+use super::{GroupTally, Measure, ProcessPushes, Readings, TimeSteps};
 
 impl Readings {
     /// The time steps that the series of the total and of all groups share.
-    pub fn steps(&self) -> Steps {
+    pub fn steps(&self) -> TimeSteps {
         self.steps
     }
 
@@ -23,7 +23,7 @@ impl Readings {
     ///
     /// A function's share must be computed over this many steps, because fewer would contain the samples of only some processes. The
     /// slowest processes are ignored if together they have at most 5 % of the total value.
-    pub fn steps_per_round(&self) -> usize {
+    pub fn steps_per_push_interval(&self) -> usize {
         const LEFT_OUT_PART: f64 = 0.05;
         // If the push interval exceeds a whole number of steps by at most this fraction, the excess is timing jitter and does not add a
         // step.
@@ -31,9 +31,11 @@ impl Readings {
         if self.processes.len() < 2 {
             return 1;
         }
-        let interval_and_value = |process: &Process| {
-            let (held_ms, pushes) =
-                process.periods.iter().fold((0, 0), |(ms, pushes), it| (ms + it.held_ms(), pushes + it.pushes));
+        let interval_and_value = |process: &ProcessPushes| {
+            let (held_ms, pushes) = process
+                .periods
+                .iter()
+                .fold((0, 0), |(ms, pushes), it| (ms + it.represented_duration_ms(), pushes + it.pushes));
             let value: f64 =
                 process.periods.iter().map(|period| (period.sum as f64 * self.weight(process, period)).abs()).sum();
             (if pushes > 1 { held_ms as f64 / pushes as f64 } else { 0.0 }, value)
@@ -90,7 +92,7 @@ impl Readings {
         }
         let mut values = vec![0.0; self.steps.count()];
         for (_, period, sum) in self.contributions(tally) {
-            let per_ms = match (measure, period.held_ms()) {
+            let per_ms = match (measure, period.represented_duration_ms()) {
                 (Measure::Average, _) => sum as f64 / period.pushes as f64 * period.count_processes(),
                 (_, 0) => {
                     values[self.steps.index(period.first_ms)] += sum as f64;

@@ -13,12 +13,12 @@ const ROUND_STEPS: [i64; 18] =
 /// The division of a time range into the equally long time steps of a chart. Each step starts at a multiple of the step length, and
 /// excludes its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Steps {
+pub struct TimeSteps {
     range: TimeRange,
     step_ms: i64,
 }
 
-impl Steps {
+impl TimeSteps {
     /// Creates the steps for a range. If `step_ms` is `None`, a round length that suits the range is chosen.
     pub fn new(range: TimeRange, step_ms: Option<i64>) -> Self {
         Self { range, step_ms: step_ms.unwrap_or_else(|| round_step_ms(range)).max(1) }
@@ -39,7 +39,7 @@ impl Steps {
     ///
     /// The length is as close as possible to the default step length for the range. The totals of the range then do not depend on the step
     /// length that a client requests.
-    pub fn cell_ms(self) -> i64 {
+    pub fn summary_interval_ms(self) -> i64 {
         const TRIES_MAX: i64 = 1000;
         let parts = (self.step_ms / round_step_ms(self.range)).max(1);
         (parts..parts.saturating_add(TRIES_MAX))

@@ -3,8 +3,8 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{ProcessCoverage, PushSummary};
-use flamelake_model::process::fingerprint;
+use flamelake_model::coverage::{ProcessPushCoverage, PushSummary};
+use flamelake_model::process::fingerprint_process;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
 
@@ -41,8 +41,8 @@ fn process(pod: &str) -> Labels {
 
 fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms: Option<i64>) -> Readings {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
-    let steps = Steps::new(range, step_ms);
-    let mut coverage = Coverage::new(steps.cell_ms());
+    let steps = TimeSteps::new(range, step_ms);
+    let mut coverage = PushCoverage::new(steps.summary_interval_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
@@ -54,17 +54,18 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
                 summary.timed_pushes = 0;
                 summary.duration_ns = 0;
             }
-            let groups = vec![GroupSums { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
-            let processes = vec![ProcessCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(Coverage { processes, ..Coverage::new(steps.cell_ms()) });
+            let groups =
+                vec![GroupSumsByPushSummary { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
+            let processes = vec![ProcessPushCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
+            coverage.merge(PushCoverage { processes, ..PushCoverage::new(steps.summary_interval_ms()) });
         }
     }
-    let mut sample_labels = SampleLabels::default();
+    let mut sample_labels = SampleLabelNames::default();
     sample_labels.insert("shop", "handler");
     let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
     Readings::new(
         vec![coverage],
-        ReadingScope { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
+        ReadingQueryParams { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
     )
 }
 
@@ -78,7 +79,8 @@ fn assert_near(value: f64, expected: f64, part: f64) {
 }
 
 fn values(readings: &Readings) -> Vec<(String, f64)> {
-    let name = |group: &Group| group.iter().map(|value| value.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(" ");
+    let name =
+        |group: &GroupByValues| group.iter().map(|value| value.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(" ");
     readings.groups().iter().map(|(group, reading)| (name(group), (reading.value * 1e6).round() / 1e6)).collect()
 }
 
@@ -126,8 +128,8 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
 fn processes_in_different_rhythms_add_up() {
     let readings = read(CPU, &rhythms().concat(), 3600, &["pod"], None);
     assert_near(readings.total().value, 8.0, 1e-9);
-    let rounds =
-        [1..2, 0..2, 0..4].map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_round());
+    let rounds = [1..2, 0..2, 0..4]
+        .map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_push_interval());
     assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
     readings.series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
@@ -192,14 +194,19 @@ fn profiles_without_a_duration_show_their_sum() {
     let alone = read(CPU, std::slice::from_ref(&file), 3600, &[], None);
     assert_eq!((alone.total().measure, &*alone.total().text), (Measure::Sum, "7.00s"));
     assert_eq!(alone.series().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
-    assert_eq!((kinds(&alone), alone.weight_groups()[0].factor), (vec!["no_duration".to_owned()], 1.0));
+    assert_eq!((kinds(&alone), alone.group_profiles_by_weight()[0].factor), (vec!["no_duration".to_owned()], 1.0));
     let mixed = read(CPU, &[agent("a", 1.0, 10, 10, 0..700), vec![file]].concat(), 700, &["pod"], None);
     let texts: Vec<String> = mixed.groups().into_iter().map(|(_, reading)| reading.text).collect();
     assert_eq!((&*mixed.total().text, texts), ("1.01 cores", vec!["1.00 cores".to_owned(), "7.00s".to_owned()]));
     assert_eq!(kinds(&mixed), ["no_duration"]);
     let nothing = read(CPU, &[], 60, &["pod"], None);
     assert_eq!(
-        (nothing.total().value, nothing.groups().len(), nothing.weight_groups().len(), kinds(&nothing).len()),
+        (
+            nothing.total().value,
+            nothing.groups().len(),
+            nothing.group_profiles_by_weight().len(),
+            kinds(&nothing).len()
+        ),
         (0.0, 0, 0, 0)
     );
 }
@@ -238,22 +245,26 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
     let readings = read(CPU, &pushes, 3600, &[], None);
     assert_near(readings.total().value, 1.2, 1e-9);
     assert_eq!(
-        readings.weight_groups().iter().map(|weight_group| weight_group.ranges.is_some()).collect::<Vec<_>>(),
+        readings
+            .group_profiles_by_weight()
+            .iter()
+            .map(|weight_group| weight_group.ranges.is_some())
+            .collect::<Vec<_>>(),
         [false]
     );
 }
 
 /// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
 fn by_weight_groups(readings: &Readings, pushes: &[Push]) -> f64 {
-    let of_weight_group = |weight_group: WeightGroup| {
+    let of_weight_group = |weight_group: EqualWeightProfiles| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
-            let id = fingerprint(&process(push.pod));
+            let id = fingerprint_process(&process(push.pod));
             weight_group.ranges.as_ref().is_none_or(|all| all.get(&id).is_some_and(|ranges| ranges.iter().any(holds)))
         };
         pushes.iter().filter(is_member).map(|push| push.values[0].1 as f64).sum::<f64>() * weight_group.factor
     };
-    readings.weight_groups().into_iter().map(of_weight_group).sum()
+    readings.group_profiles_by_weight().into_iter().map(of_weight_group).sum()
 }
 
 #[test]
@@ -269,7 +280,7 @@ fn a_function_has_the_weight_of_its_own_profiles() {
 
 #[test]
 fn rates_have_the_unit_of_what_was_measured() {
-    let unit = |id: &str| rate_unit(&ProfileType::parse(id).unwrap()).0;
+    let unit = |id: &str| rate_unit_and_factor(&ProfileType::parse(id).unwrap()).0;
     let ids = [CPU, "wall:cpu:nanoseconds::", "process_cpu:wall:nanoseconds::", "off_cpu:off_cpu:nanoseconds::"];
     assert_eq!(ids.map(unit), ["cores", "cores", "seconds/s", "seconds/s"]);
     assert_eq!(["memory:alloc_space:bytes::", "process_cpu:samples:count::"].map(unit), ["bytes/s", "count/s"]);

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::label_meaning::Meaning::{self, Container, Host, Pod, ProcessId};
+use flamelake_model::label_meaning::LabelMeaning::{self, Container, Host, Pod, ProcessId};
 use flamelake_model::label_name::SERVICE_NAME;
 
-use super::{Note, Process};
+use super::{Note, ProcessPushes};
 
 /// Maximum number of profilers that are compared within one pod or service, and of processes per profiler. Without this limit, comparing
 /// all pairs would take quadratic time.
@@ -15,15 +15,15 @@ const COMPARED_MAX: usize = 8;
 const NAMED_MAX: usize = 5;
 
 /// Identifies a profiler by the index of its profile type and the values of the labels that name it.
-type Profiler<'a> = (usize, [&'a str; Meaning::Profiler.names().len()]);
+type Profiler<'a> = (usize, [&'a str; LabelMeaning::Profiler.label_names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
-pub(super) fn twins_note(processes: &[Process]) -> Option<Note> {
+pub(super) fn twins_note(processes: &[ProcessPushes]) -> Option<Note> {
     let first = profiler(processes.first()?);
     if processes.iter().all(|process| profiler(process) == first) {
         return None;
     }
-    let mut neighbours: BTreeMap<(usize, &str), BTreeMap<Profiler<'_>, Vec<&Process>>> = BTreeMap::new();
+    let mut neighbours: BTreeMap<(usize, &str), BTreeMap<Profiler<'_>, Vec<&ProcessPushes>>> = BTreeMap::new();
     for process in processes {
         let keys = [place(process), Some(service(process))].into_iter().enumerate();
         for key in keys.filter_map(|(kind, value)| Some((kind, value?))) {
@@ -33,7 +33,7 @@ pub(super) fn twins_note(processes: &[Process]) -> Option<Note> {
     }
     let mut services = BTreeSet::new();
     for by_profiler in neighbours.values() {
-        let lists: Vec<&Vec<&Process>> = by_profiler.values().take(COMPARED_MAX).collect();
+        let lists: Vec<&Vec<&ProcessPushes>> = by_profiler.values().take(COMPARED_MAX).collect();
         for (at, one) in lists.iter().enumerate().flat_map(|(at, list)| list.iter().map(move |one| (at, one))) {
             for other in lists[at + 1..].iter().copied().flatten().filter(|other| are_twins(one, other)) {
                 services.extend([service(one), service(other)]);
@@ -49,29 +49,32 @@ pub(super) fn twins_note(processes: &[Process]) -> Option<Note> {
     (!services.is_empty()).then(|| Note::new("two_profilers", text))
 }
 
-fn profiler(process: &Process) -> Profiler<'_> {
-    let value = |at: usize| process.labels.get(Meaning::Profiler.names()[at]).filter(|value| *value != "unknown");
+fn profiler(process: &ProcessPushes) -> Profiler<'_> {
+    let value =
+        |at: usize| process.labels.get(LabelMeaning::Profiler.label_names()[at]).filter(|value| *value != "unknown");
     (process.part, std::array::from_fn(|at| value(at).unwrap_or_default()))
 }
 
-fn service(process: &Process) -> &str {
+fn service(process: &ProcessPushes) -> &str {
     process.labels.value_or_empty(SERVICE_NAME)
 }
 
-fn place(process: &Process) -> Option<&str> {
-    Pod.find(&process.labels).or_else(|| Host.find(&process.labels))
+fn place(process: &ProcessPushes) -> Option<&str> {
+    Pod.find_label_value(&process.labels).or_else(|| Host.find_label_value(&process.labels))
 }
 
-fn are_twins(one: &Process, other: &Process) -> bool {
-    let agrees = |meaning: Meaning| Some(meaning.find(&one.labels)? == meaning.find(&other.labels)?);
+fn are_twins(one: &ProcessPushes, other: &ProcessPushes) -> bool {
+    let agrees = |meaning: LabelMeaning| {
+        Some(meaning.find_label_value(&one.labels)? == meaning.find_label_value(&other.labels)?)
+    };
     let [pod, host, container, pid] = [Pod, Host, Container, ProcessId].map(agrees);
     // In Kubernetes, an SDK reports the pod's name as the host, but an eBPF agent reports the node's name. So compare the hosts only if one
     // of the two has no pod label.
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME
-            || Meaning::Profiler.has(name)
-            || Host.has(name)
+            || LabelMeaning::Profiler.is_meaning_of(name)
+            || Host.is_meaning_of(name)
             || name.starts_with("__")
             || name.ends_with("scope.version")
     };
@@ -85,8 +88,8 @@ fn are_twins(one: &Process, other: &Process) -> bool {
 }
 
 /// Whether one process runs for most of the other's uptime. When one profiler replaces another, they overlap only briefly.
-fn run_together(one: &Process, other: &Process) -> bool {
-    let uptime = |process: &Process| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
+fn run_together(one: &ProcessPushes, other: &ProcessPushes) -> bool {
+    let uptime = |process: &ProcessPushes| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
     let (Some(one), Some(other)) = (uptime(one), uptime(other)) else { return false };
     let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
     overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2

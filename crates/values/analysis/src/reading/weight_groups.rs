@@ -8,9 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::process::{PushRanges, fingerprint};
+use flamelake_model::process::{PushTimeRangesMs, fingerprint_process};
 
-use super::{ActivePeriod, Measure, Process, Readings};
+use super::{Measure, ProcessPushes, PushPeriod, Readings};
 
 /// Maximum number of weight groups (sets of profiles with about the same weight), because each needs its own query. If there would be more,
 /// the weights within a group may differ by more than usual.
@@ -30,12 +30,12 @@ const INTERVAL_MIN_MS: f64 = 1000.0;
 /// Profiles of one type that have about the same weight in a rate or an average. A query adds them up, and multiplies the sum by one
 /// `factor`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct WeightGroup {
+pub struct EqualWeightProfiles {
     /// The index of the group's profile type in the list of types that the query read.
     pub part: usize,
     /// Which pushes belong to the group. For each process, identified by the hash of its labels, it has the time ranges of those pushes.
     /// `None` means all pushes of the profile type.
-    pub ranges: Option<BTreeMap<u64, PushRanges>>,
+    pub ranges: Option<BTreeMap<u64, PushTimeRangesMs>>,
     /// The factor that converts a sum over these profiles into their contribution to the rate or average.
     pub factor: f64,
 }
@@ -52,7 +52,7 @@ struct PushRun {
 }
 
 impl PushRun {
-    fn new(period: &ActivePeriod, weight: f64) -> Self {
+    fn new(period: &PushPeriod, weight: f64) -> Self {
         let pushes = period.pushes as f64;
         let sum = period.sum as f64;
         Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
@@ -78,14 +78,14 @@ impl PushRun {
 impl Readings {
     /// Sorts the profiles into groups of about equal weight, leaving out those whose sum is 0. Multiplying each group's sum by its
     /// `factor`, and adding the results, gives the value of [`total`](Self::total).
-    pub fn weight_groups(&self) -> Vec<WeightGroup> {
+    pub fn group_profiles_by_weight(&self) -> Vec<EqualWeightProfiles> {
         (0..self.parts).flat_map(|part| self.weight_groups_of(part)).collect()
     }
 
-    fn weight_groups_of(&self, part: usize) -> Vec<WeightGroup> {
+    fn weight_groups_of(&self, part: usize) -> Vec<EqualWeightProfiles> {
         let mut members = Vec::new();
         for process in self.processes.iter().filter(|process| process.part == part) {
-            let id = fingerprint(&process.labels);
+            let id = fingerprint_process(&process.labels);
             let runs = self.split_into_runs(process);
             for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
                 // Each run's time range reaches to the start of the next run, so every push of the process falls into exactly one range.
@@ -96,16 +96,16 @@ impl Readings {
         }
         let weight = |run: &PushRun| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
-        let tolerance = if is_few && !self.has_pools() { FINE_TOLERANCE } else { RATE_TOLERANCE };
+        let tolerance = if is_few && !self.has_pooled_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
         // Among many processes, one has always just started, and its few pushes have an unusual weight. When precomputed sums (pools) are
         // read, such short runs get no weight group of their own if they contribute very little.
         let all = || members.iter().map(|(_, _, run)| run);
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
             .map(|only| all().filter(|run| !only || is_short(run)).map(|run| run.weighted_sum.abs()).sum::<f64>());
-        let skips_short = self.has_pools() && short < whole * RATE_TOLERANCE / 4.0;
+        let skips_short = self.has_pooled_processes() && short < whole * RATE_TOLERANCE / 4.0;
         let floors = cluster(all().filter(|run| !(skips_short && is_short(run))).map(weight).collect(), tolerance);
-        let mut weight_groups = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
+        let mut weight_groups = vec![(BTreeMap::<u64, PushTimeRangesMs>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
             let (ranges, sum, weighted_sum) = &mut weight_groups[find_cluster(&floors, weight(&run))];
             *sum += run.sum;
@@ -116,7 +116,7 @@ impl Readings {
                 _ => ranges.push((from_ms, to_ms)),
             }
         }
-        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| WeightGroup {
+        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| EqualWeightProfiles {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
             // This mean weight keeps the total of the group exact, although the weights within it differ slightly.
@@ -127,9 +127,9 @@ impl Readings {
 
     /// Splits the pushes of a process into runs of about equal weight. A new run starts where the push interval or the profile duration
     /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
-    fn split_into_runs(&self, process: &Process) -> Vec<PushRun> {
+    fn split_into_runs(&self, process: &ProcessPushes) -> Vec<PushRun> {
         let weight =
-            |period: &ActivePeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
+            |period: &PushPeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
         let mut runs: Vec<PushRun> =
             process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
@@ -144,10 +144,10 @@ impl Readings {
 /// Sets the weight of each process's snapshots, such as heap profiles, in proportion to its push interval. A process then does not count
 /// more in an average because it pushes more often. Processes with about the same interval get exactly the same weight, and the smallest
 /// weight is 1.
-pub(super) fn weigh_snapshots(processes: &mut [Process]) {
-    let interval = |process: &Process| {
+pub(super) fn weigh_snapshots(processes: &mut [ProcessPushes]) {
+    let interval = |process: &ProcessPushes| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
-        let interval_ms = process.periods.iter().map(ActivePeriod::process_ms).sum::<f64>() / pushes as f64;
+        let interval_ms = process.periods.iter().map(PushPeriod::process_ms).sum::<f64>() / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
     };
     let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();

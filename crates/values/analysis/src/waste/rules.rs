@@ -1,7 +1,7 @@
 //! The rules that recognise well-known kinds of wasted CPU time. Each rule is tested with recordings of a Go program and a Java program,
 //! with and without the wasteful code.
 
-use crate::function_name::ends_with_part;
+use crate::function_name::ends_with_name_segment;
 
 /// Where to look for the code that causes a kind of waste.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ pub(crate) fn matches(function: &str, listed: &[&str]) -> bool {
         if wanted.contains("::") || wanted.starts_with('<') {
             let name = function.split('(').next().unwrap_or(function);
             return name == *wanted
-                || ends_with_part(name, wanted) && !name[..name.len() - wanted.len()].ends_with(':');
+                || ends_with_name_segment(name, wanted) && !name[..name.len() - wanted.len()].ends_with(':');
         }
         let ends = matches!(function.as_bytes().get(wanted.len()), None | Some(b'('));
         ends && function.len() >= wanted.len() && function.bytes().zip(wanted.bytes()).all(is_same)

@@ -39,14 +39,14 @@ fn each_rule_finds_its_fault_and_not_the_repaired_program() {
                 let [cpu, allocations] =
                     ["cpu", "alloc"].map(|kind| recording(&format!("{rule}.{language}.{state}.{kind}")));
                 // With 100 cores, the minimum number of cores is always reached, so only the share matters.
-                find_waste(&cpu.unwrap(), 100.0, allocations.as_ref())
+                find_cpu_waste(&cpu.unwrap(), 100.0, allocations.as_ref())
             };
             let faulty = find("faulty");
             let fixed = find("fixed");
             let waste = faulty.iter().find(|waste| waste.rule == rule);
             let waste = waste.unwrap_or_else(|| panic!("{rule} in {language}: {faulty:#?}"));
-            assert!(waste.leading_function().ends_with(&format!(".{culprit}")), "{language}: {waste:#?}");
-            assert!(waste.summary().contains(waste.leading_function()));
+            assert!(waste.function_to_investigate().ends_with(&format!(".{culprit}")), "{language}: {waste:#?}");
+            assert!(waste.summary().contains(waste.function_to_investigate()));
             // Most faults also make garbage.
             assert!(
                 faulty.iter().all(|other| [rule, "garbage-collection"].contains(&other.rule.as_str())),
@@ -65,15 +65,15 @@ fn each_remedy_has_two_sentences() {
 #[test]
 fn waste_must_exceed_a_tenth_of_a_core_and_the_usual_share() {
     let cpu = tree("main.main;main.check;regexp.MustCompile;regexp.Compile;regexp.compile 10\nmain.main;main.work 90");
-    assert_eq!(find_waste(&cpu, 0.99, None), []);
-    let [waste] = &find_waste(&cpu, 2.0, None)[..] else { panic!("one rule applies") };
+    assert_eq!(find_cpu_waste(&cpu, 0.99, None), []);
+    let [waste] = &find_cpu_waste(&cpu, 2.0, None)[..] else { panic!("one rule applies") };
     assert_eq!(waste.summary(), "compiles regular expressions with 10 % of its CPU time (0.200 cores), in main.check");
     assert_eq!(waste.function, "regexp.MustCompile");
     let collector =
         |value: u32| tree(&format!("runtime.gcBgMarkWorker;runtime.gcDrain {value}\nmain.work {}", 100 - value));
-    assert_eq!(find_waste(&collector(20), 100.0, None), []);
-    assert_eq!(find_waste(&collector(21), 100.0, None)[0].leading_function(), "runtime.gcBgMarkWorker");
-    assert_eq!(find_waste(&Tree::new(), 100.0, None), []);
+    assert_eq!(find_cpu_waste(&collector(20), 100.0, None), []);
+    assert_eq!(find_cpu_waste(&collector(21), 100.0, None)[0].function_to_investigate(), "runtime.gcBgMarkWorker");
+    assert_eq!(find_cpu_waste(&Tree::new(), 100.0, None), []);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn callers_are_looked_for_above_libraries() {
         "java.lang.Thread.run;org.apache.catalina.Valve.invoke;com.acme.Cart.add;com.google.common.Splitter.on;java.util.regex.Pattern.compile(String) 6
          java.lang.Thread.run;org.apache.catalina.Valve.invoke;java.lang.String.matches;java.util.regex.Pattern.compile(String) 4",
     );
-    let callers = &find_waste(&cpu, 1.0, None)[0].callers;
+    let callers = &find_cpu_waste(&cpu, 1.0, None)[0].callers;
     let callers: Vec<(&str, f64)> = callers.iter().map(|caller| (caller.function.as_str(), caller.share)).collect();
     assert_eq!(callers, [("com.acme.Cart.add", 0.6), ("org.apache.catalina.Valve.invoke", 0.4)]);
 }
@@ -97,6 +97,6 @@ fn startup_parsing_and_similar_names_are_not_waste() {
         "main.run;regexp.CompileAll",
         "acme::WorkerThread::run",
     ] {
-        assert_eq!(find_waste(&tree(&format!("{stack} 1")), 10.0, None), [], "{stack}");
+        assert_eq!(find_cpu_waste(&tree(&format!("{stack} 1")), 10.0, None), [], "{stack}");
     }
 }

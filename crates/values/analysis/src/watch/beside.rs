@@ -1,7 +1,7 @@
 //! Compares the total cost of processes of an old and a new version that run at the same time. Both get similar traffic, so a higher cost
 //! of the new processes means slower code. This detects a uniform slowdown of all code without request counts.
 
-use super::fleet::{CELL_MS, Fleet, TimeSpan};
+use super::fleet::{ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS};
 use crate::judge::contrast::STANDARD_ERRORS_MIN;
 use crate::judge::growth::CostGrowth;
 use crate::judge::noise::{Variance, WeightedLevels};
@@ -13,10 +13,11 @@ const SPREAD_MIN: f64 = 0.08;
 
 /// Returns how much more the new version's processes cost than the old version's within `span`. Returns `None` if normal variation between
 /// processes can explain the difference. `fleets` holds the old and then the new processes, and `since_ms` is when the new version started.
-pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: TimeSpan) -> Option<CostGrowth> {
+pub(super) fn compare_processes(fleets: [&ServiceProcesses; 2], since_ms: i64, span: TimeSpan) -> Option<CostGrowth> {
     // Logarithms turn the ratio of the costs into a difference of two means, whose standard error is easy to estimate.
     let logs = fleets.map(|fleet| -> Vec<f64> {
-        let running = fleet.processes.iter().filter(|process| process.time_in(span) + CELL_MS >= span.length_ms());
+        let running =
+            fleet.processes.iter().filter(|process| process.time_in(span) + USAGE_INTERVAL_MS >= span.length_ms());
         running.map(|process| (process.amount_in(span) / process.time_in(span) as f64).ln()).collect()
     });
     let counts = logs.each_ref().map(|logs| logs.len() as f64);
@@ -25,11 +26,15 @@ pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: TimeSp
     let error = (variance * (1.0 / counts[0] + 1.0 / counts[1])).sqrt().max(SPREAD_MIN / 2.0);
     // The new processes also cost more if a load balancer sends them more requests. In that case, the combined cost of old and new
     // processes stays the same. So require that the combined cost has grown too.
-    let [before, after] =
-        [TimeSpan::new(since_ms - 2 * CELL_MS, since_ms), TimeSpan::new(span.from_ms, span.from_ms + 2 * CELL_MS)]
-            .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));
+    let [before, after] = [
+        TimeSpan::new(since_ms - 2 * USAGE_INTERVAL_MS, since_ms),
+        TimeSpan::new(span.from_ms, span.from_ms + 2 * USAGE_INTERVAL_MS),
+    ]
+    .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));
     let factor = (rows[1].mean() - rows[0].mean()).exp();
     let has_sum_grown = after / before - 1.0 >= (factor - 1.0) * counts[1] / (counts[0] + counts[1]) / 2.0;
     (counts[0].min(counts[1]) >= PROCESSES_MIN && factor.ln() >= STANDARD_ERRORS_MIN * error && has_sum_grown)
-        .then_some(CostGrowth { actual: 1.0, expected: 1.0 / factor }.times(fleets[1].usage(span).together()))
+        .then_some(
+            CostGrowth { actual: 1.0, expected: 1.0 / factor }.times(fleets[1].usage(span).total_of_all_processes()),
+        )
 }

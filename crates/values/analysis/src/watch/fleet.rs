@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::judge::call_paths::join_ranges;
 use crate::judge::growth::FleetUsage;
-use crate::judge::own_code::OwnCode;
-use crate::reading::{ActivePeriod, Readings};
+use crate::judge::own_code::ApplicationFunctions;
+use crate::reading::{PushPeriod, Readings};
 
-/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`CellPoint`] per cell.
-pub const CELL_MS: i64 = 10 * MINUTE_MS;
+/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per cell.
+pub const USAGE_INTERVAL_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
@@ -43,13 +43,13 @@ impl TimeSpan {
 
     /// Returns the intersection of this span and `other`.
     #[must_use]
-    pub fn within(self, other: Self) -> Self {
+    pub fn intersect_with(self, other: Self) -> Self {
         Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
     }
 
     /// The last `length_ms` of the span, or all of it.
     #[must_use]
-    pub fn last(self, length_ms: i64) -> Self {
+    pub fn keep_last_ms(self, length_ms: i64) -> Self {
         Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
     }
 
@@ -82,18 +82,18 @@ impl ProfileSelection {
     }
 
     /// Queries which functions in these profiles are the program's own code, as opposed to libraries and the runtime.
-    pub(super) fn read_own_code(&self, stacks: StackReader<'_>) -> OwnCode {
+    pub(super) fn read_own_code(&self, stacks: StackReader<'_>) -> ApplicationFunctions {
         let tree = stacks(&Self { is_own_only: true, ..self.clone() });
-        OwnCode::from_names(tree.iter().map(|(_, name, _)| name))
+        ApplicationFunctions::from_names(tree.iter().map(|(_, name, _)| name))
     }
 }
 
 /// A callback that returns the merged stacks of the selected profiles.
 pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// The total cost of one process in one ten-minute interval ([`CELL_MS`]).
+/// The total cost of one process in one ten-minute interval ([`USAGE_INTERVAL_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct CellPoint {
+pub struct ProcessUsagePoint {
     /// The time that the profiles in this interval represent.
     pub span: TimeSpan,
     /// Number of pushes.
@@ -103,22 +103,22 @@ pub struct CellPoint {
     pub value: f64,
 }
 
-impl CellPoint {
+impl ProcessUsagePoint {
     pub(super) fn cell(&self) -> i64 {
-        self.span.from_ms.div_euclid(CELL_MS)
+        self.span.from_ms.div_euclid(USAGE_INTERVAL_MS)
     }
 }
 
 /// One process of a service, with its total cost in each ten-minute interval.
 #[derive(Clone, Debug)]
-pub struct FleetProcess {
+pub struct ProcessUsageHistory {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push are left out.
     pub labels: Labels,
     /// One point for each ten-minute interval in which the process has profiles, oldest first. Never empty.
-    pub points: Vec<CellPoint>,
+    pub points: Vec<ProcessUsagePoint>,
 }
 
-impl FleetProcess {
+impl ProcessUsageHistory {
     /// Returns the span from the start of the process's first profile to the end of its last.
     pub fn span(&self) -> TimeSpan {
         let ends = self.points.first().zip(self.points.last());
@@ -127,18 +127,18 @@ impl FleetProcess {
 
     /// Returns how much the process used within `span`, in the unit of the profile type, such as nanoseconds of CPU time.
     pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
-        self.points.iter().map(|point| point.span.within(span).length_ms() as f64 / 1000.0 * point.value).sum()
+        self.points.iter().map(|point| point.span.intersect_with(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
 
     /// Returns the milliseconds within `span` for which the process has profiles.
     pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
-        self.points.iter().map(|point| point.span.within(span).length_ms()).sum()
+        self.points.iter().map(|point| point.span.intersect_with(span).length_ms()).sum()
     }
 }
 
 /// A version of a service, identified by a value of its version label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version {
+pub struct DeployedVersion {
     /// The value of the version label. It is empty for processes without the label.
     pub name: String,
     /// The spans in which the version ran without a long pause. Ascending, and never empty.
@@ -147,28 +147,28 @@ pub struct Version {
 
 /// The processes of a service that a selector matches, each with its total cost over time for one profile type.
 #[derive(Clone, Debug)]
-pub struct Fleet {
+pub struct ServiceProcesses {
     /// Selects exactly these processes.
     pub selector: Selector,
     /// The name of the label that holds each process's version. Empty if no process has such a label.
     pub version_label: String,
     /// The processes that have profiles.
-    pub processes: Vec<FleetProcess>,
+    pub processes: Vec<ProcessUsageHistory>,
 }
 
-impl Fleet {
+impl ServiceProcesses {
     /// Creates the set of processes, leaving out those without profiles. The first of `version_labels` that any process has becomes the
     /// label that identifies versions.
-    pub fn new(selector: Selector, mut processes: Vec<FleetProcess>, version_labels: &[String]) -> Self {
+    pub fn new(selector: Selector, mut processes: Vec<ProcessUsageHistory>, version_labels: &[String]) -> Self {
         processes.retain(|process| !process.points.is_empty());
         let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
         Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
     }
 
-    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`CELL_MS`].
+    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`USAGE_INTERVAL_MS`].
     /// `are_states` is true for snapshot values such as memory in use.
     pub fn from_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
-        let processes = readings.processes().iter().map(|process| FleetProcess {
+        let processes = readings.processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
             points: to_points(&process.periods, are_states),
         });
@@ -177,40 +177,43 @@ impl Fleet {
 
     /// Returns the span from the start of the first profile to the end of the last, or `None` if there are no profiles.
     pub fn span(&self) -> Option<TimeSpan> {
-        self.processes.iter().map(FleetProcess::span).reduce(TimeSpan::join)
+        self.processes.iter().map(ProcessUsageHistory::span).reduce(TimeSpan::join)
     }
 
     /// The version of a process, or an empty text.
-    pub fn version_of<'a>(&self, process: &'a FleetProcess) -> &'a str {
+    pub fn version_of<'a>(&self, process: &'a ProcessUsageHistory) -> &'a str {
         process.labels.value_or_empty(&self.version_label)
     }
 
     /// All versions, the oldest first.
-    pub fn versions(&self) -> Vec<Version> {
+    pub fn versions(&self) -> Vec<DeployedVersion> {
         let mut spans: BTreeMap<&str, Vec<TimeSpan>> = BTreeMap::new();
         for process in &self.processes {
             spans.entry(self.version_of(process)).or_default().extend(process.points.iter().map(|point| point.span));
         }
-        let version = |(name, spans): (&str, _)| Version { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
-        let mut versions: Vec<Version> = spans.into_iter().map(version).collect();
+        let version =
+            |(name, spans): (&str, _)| DeployedVersion { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
+        let mut versions: Vec<DeployedVersion> = spans.into_iter().map(version).collect();
         versions.sort_by_key(|version| version.runs.iter().copied().reduce(TimeSpan::join));
         versions
     }
 
     /// Splits the processes by environment, which labels such as the namespace define. Returns the name and the processes of each
     /// environment, the costliest first.
-    pub fn environments(&self) -> Vec<(String, Self)> {
+    pub fn split_by_environment(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
-        let mut groups = BTreeMap::<Vec<&str>, Vec<FleetProcess>>::new();
-        let names =
-            Vec::from_iter(Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).filter(|name| differing.contains(name)));
+        let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
+        let names = Vec::from_iter(
+            LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
+                .filter(|name| differing.contains(name)),
+        );
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
         }
-        let environment = |processes: Vec<FleetProcess>| {
+        let environment = |processes: Vec<ProcessUsageHistory>| {
             let selector = self.narrow(&processes[0], &names);
-            let name = name_environment(&processes[0].labels);
+            let name = environment_name_from_labels(&processes[0].labels);
             (name, Self { selector, version_label: self.version_label.clone(), processes })
         };
         let mut all: Vec<(String, Self)> = groups.into_values().map(environment).collect();
@@ -236,19 +239,19 @@ impl Fleet {
         Self { selector, version_label, processes }
     }
 
-    fn points(&self) -> impl Iterator<Item = &CellPoint> {
+    fn points(&self) -> impl Iterator<Item = &ProcessUsagePoint> {
         self.processes.iter().flat_map(|process| &process.points)
     }
 
     /// Selects the profiles of all processes within a span.
-    pub fn part(&self, span: TimeSpan) -> ProfileSelection {
+    pub fn select_profiles_in(&self, span: TimeSpan) -> ProfileSelection {
         ProfileSelection::new(self.selector.clone(), span)
     }
 
     /// Returns the average cost per process and the average number of processes within a span. Time in which no process ran is left out.
     pub fn usage(&self, span: TimeSpan) -> FleetUsage {
         let process_ms = self.time_in(span) as f64;
-        let covered_ms = count_covered_ms(self.points().map(|point| point.span.within(span))).max(1) as f64;
+        let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersect_with(span))).max(1) as f64;
         FleetUsage {
             per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0),
             processes: process_ms / covered_ms,
@@ -268,7 +271,7 @@ impl Fleet {
 
     /// Returns the mean usage per second of all processes together within a span, in the unit of the profile type. For a periodic job, the
     /// mean includes the usual pauses between its runs.
-    pub fn mean_in(&self, span: TimeSpan) -> f64 {
+    pub fn mean_usage_per_second(&self, span: TimeSpan) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
         // With two or more pauses, the service is taken to be a periodic job. A single pause is an outage, and does not lower the mean.
@@ -276,14 +279,16 @@ impl Fleet {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,
         };
-        self.usage(span).together() * duty
+        self.usage(span).total_of_all_processes() * duty
     }
 
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
     /// Returns the earliest of those start times.
     pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
-        let running = || self.processes.iter().map(FleetProcess::span).filter(|uptime| uptime.contains(span.until_ms));
-        let starts = || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
+        let running =
+            || self.processes.iter().map(ProcessUsageHistory::span).filter(|uptime| uptime.contains(span.until_ms));
+        let starts =
+            || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_INTERVAL_MS);
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
@@ -301,40 +306,43 @@ impl Fleet {
 
     /// Returns the names of the labels that distinguish the processes of one version from each other. If one label such as `pod` is enough,
     /// only that label is returned.
-    pub fn process_labels(&self) -> Vec<String> {
+    pub fn distinguishing_label_names(&self) -> Vec<String> {
         let differing = self.differing_labels();
         let is_enough = |name: &&str| {
             let key = |process| (self.version_of(process), process.labels.get(name));
             differing.contains(name)
                 && self.processes.iter().map(key).collect::<BTreeSet<_>>().len() == self.processes.len()
         };
-        match Meaning::list_names(&Meaning::PROCESS_NAMES).find(is_enough) {
+        match LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS).find(is_enough) {
             Some(name) => vec![name.to_owned()],
             None => differing.into_iter().filter(|name| *name != self.version_label).map(str::to_owned).collect(),
         }
     }
 
-    /// Returns a selector that matches only `process`. `labels` must be the result of [`process_labels`](Self::process_labels).
-    pub(super) fn select(&self, process: &FleetProcess, labels: &[String]) -> Selector {
+    /// Returns a selector that matches only `process`. `labels` must be the result of [`distinguishing_label_names`](Self::distinguishing_label_names).
+    pub(super) fn select(&self, process: &ProcessUsageHistory, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
         self.narrow(process, &Vec::from_iter(version.into_iter().chain(labels).map(String::as_str)))
     }
 
     /// Selects the processes that agree with `process` in the labels with these names.
-    fn narrow(&self, process: &FleetProcess, names: &[&str]) -> Selector {
+    fn narrow(&self, process: &ProcessUsageHistory, names: &[&str]) -> Selector {
         names.iter().fold(self.selector.clone(), |all, name| all.with_equal(name, process.labels.value_or_empty(name)))
     }
 }
 
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
-pub fn name_environment(labels: &Labels) -> String {
-    Meaning::list_names(&Meaning::DEPLOYMENT_SCOPES).filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/")
+pub fn environment_name_from_labels(labels: &Labels) -> String {
+    LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
+        .filter_map(|name| labels.get(name))
+        .collect::<Vec<_>>()
+        .join("/")
 }
 
 /// Names a process by the values of some labels.
-pub(super) fn name_of(process: &FleetProcess, labels: &[String]) -> String {
+pub(super) fn name_of(process: &ProcessUsageHistory, labels: &[String]) -> String {
     labels.iter().map(|name| process.labels.value_or_empty(name)).collect::<Vec<_>>().join("/")
 }
 
@@ -349,19 +357,20 @@ pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
     join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
 }
 
-fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<CellPoint> {
-    let point = |periods: &[ActivePeriod]| {
+fn to_points(periods: &[PushPeriod], are_states: bool) -> Vec<ProcessUsagePoint> {
+    let point = |periods: &[PushPeriod]| {
         let from_ms = periods[0].first_ms;
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
-        let held_ms: i64 = periods.iter().map(ActivePeriod::held_ms).sum();
+        let held_ms: i64 = periods.iter().map(PushPeriod::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // If the profiles have no duration, treat them as covering one whole interval of `CELL_MS`, so that they still have a rate.
-        let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
+        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a rate.
+        let (held_ms, until_ms) =
+            if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_INTERVAL_MS, from_ms + USAGE_INTERVAL_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
-        CellPoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
+        ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
-    let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);
+    let cell = |period: &PushPeriod| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }

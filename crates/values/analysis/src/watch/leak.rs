@@ -8,19 +8,22 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::HOUR_MS;
-use flamelake_model::function_series::FunctionMatch;
-use flamelake_model::package::is_own_code;
+use flamelake_model::function_series::FunctionSelector;
+use flamelake_model::package::is_application_code;
 use flamelake_model::top_k::SourceTree;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
-use super::fleet::{CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, TimeSpan, count_covered_ms, name_of};
+use super::fleet::{
+    ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS,
+    count_covered_ms, name_of,
+};
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
-use crate::amount::format_reading;
+use crate::amount::format_rate_or_amount;
 use crate::finding::Restart;
 use crate::judge::growth::FleetUsage;
 use crate::judge::noise::quantile;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 
 /// The length of the window in which leaks are searched for. Memory that only follows the load falls again within a
 /// day.
@@ -44,7 +47,7 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`CELL_MS`] are averaged.
+/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`USAGE_INTERVAL_MS`] are averaged.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
@@ -64,8 +67,8 @@ pub struct LeakSite {
 ///
 /// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
 /// innermost function outside the runtime is used.
-pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
-    let rank = |name: &str| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime."));
+pub fn find_leak_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
+    let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
     // Both lists have one entry per tree node. `calls` holds the node's parent and name. `best` holds the function to which the node's
     // value is attributed, and that function's `rank`.
@@ -73,8 +76,8 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
     let mut values = Vec::new();
-    for (node, (parent, name, value)) in (1..).zip(tree.iter_ids()) {
-        let site = std::cmp::max_by_key(best[parent as usize], (tree.name(name), ranks[name as usize]), |it| it.1);
+    for (node, (parent, name, value)) in (1..).zip(tree.iter_with_name_ids()) {
+        let site = std::cmp::max_by_key(best[parent as usize], (tree.name_text(name), ranks[name as usize]), |it| it.1);
         calls.push((parent, name));
         best.push(site);
         if value > 0 {
@@ -82,8 +85,8 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
             values.push((node, value));
         }
     }
-    let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name(name));
-    let sums = stacks.function_sums(&FunctionMatch::All);
+    let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
+    let sums = stacks.function_sums(&FunctionSelector::All);
     let pushes = pushes.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
         Some(LeakSite { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
@@ -117,11 +120,15 @@ pub struct Leak {
 
 impl Leak {
     /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
-    pub fn describe(&self, subject: Subject, function: &str) -> String {
+    pub fn describe(&self, subject: MeasuredResource, function: &str) -> String {
         let amount = match subject {
-            Subject::Goroutines => format!("{} more goroutines", format_reading(self.per_hour.max(1.0), "count")),
-            Subject::SampledMemory => format!("at least {} more", format_reading(self.per_hour, "bytes")),
-            _ => format!("{} more", format_reading(self.per_hour, "bytes")),
+            MeasuredResource::Goroutines => {
+                format!("{} more goroutines", format_rate_or_amount(self.per_hour.max(1.0), "count"))
+            }
+            MeasuredResource::SampledMemory => {
+                format!("at least {} more", format_rate_or_amount(self.per_hour, "bytes"))
+            }
+            _ => format!("{} more", format_rate_or_amount(self.per_hour, "bytes")),
         };
         let [leaking, examined] = self.processes;
         let pods = if examined > 1 { format!(", in {leaking} of {examined} pods") } else { String::new() };
@@ -146,7 +153,7 @@ pub enum LeakVerdict {
 /// Which leaks could be detected with the available profiles of a service. The variants are ordered from none to all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum LeakCoverage {
+pub enum DetectableLeaks {
     /// No leak can be detected, because no process ran for 90 minutes without a restart.
     ShortLives,
     /// No leak can be detected until the service has four hours of profiles. The value is when that will be, in Unix milliseconds.
@@ -159,10 +166,10 @@ pub enum LeakCoverage {
 
 /// The profiles that must be read to check a service for leaks.
 #[derive(Debug)]
-pub struct LeakPlan {
-    subject: Subject,
+pub struct LeakCheckPlan {
+    subject: MeasuredResource,
     /// The processes that are examined.
-    fleet: Fleet,
+    fleet: ServiceProcesses,
     /// The average memory or goroutine usage of all processes, including those that are not examined.
     usage: FleetUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
@@ -177,21 +184,21 @@ pub struct LeakPlan {
     pub processes: Vec<ProfileSelection>,
 }
 
-impl LeakPlan {
+impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
-    pub fn new(fleet: &Fleet, subject: Subject) -> Result<Self, LeakCoverage> {
-        let window = fleet.span().ok_or(LeakCoverage::ShortLives)?.last(LEAK_WINDOW_MS);
+    pub fn new(fleet: &ServiceProcesses, subject: MeasuredResource) -> Result<Self, DetectableLeaks> {
+        let window = fleet.span().ok_or(DetectableLeaks::ShortLives)?.keep_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
-            return Err(LeakCoverage::TooEarly(window.from_ms + STEEP_MIN_MS));
+            return Err(DetectableLeaks::TooEarly(window.from_ms + STEEP_MIN_MS));
         }
-        let process_labels = fleet.process_labels();
+        let process_labels = fleet.distinguishing_label_names();
         let mut fleet = fleet.clone();
         fleet
             .processes
             .iter_mut()
             .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
-        fleet.processes.sort_by_key(FleetProcess::span);
+        fleet.processes.sort_by_key(ProcessUsageHistory::span);
         let usage = fleet.usage(window);
         fleet.processes.retain(|process| process.span().length_ms() >= UPTIME_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
@@ -207,25 +214,25 @@ impl LeakPlan {
         // prefer the largest growth.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
-        if plan.probes.is_empty() { Err(LeakCoverage::ShortLives) } else { Ok(plan) }
+        if plan.probes.is_empty() { Err(DetectableLeaks::ShortLives) } else { Ok(plan) }
     }
 
     /// Returns which leaks can be detected with the planned profiles.
-    pub fn coverage(&self) -> LeakCoverage {
-        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(FleetProcess::span));
-        if covered_ms >= RISING_MIN_MS { LeakCoverage::All } else { LeakCoverage::Steep }
+    pub fn detectable_leaks(&self) -> DetectableLeaks {
+        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(ProcessUsageHistory::span));
+        if covered_ms >= RISING_MIN_MS { DetectableLeaks::All } else { DetectableLeaks::Steep }
     }
 
     /// Splits the time of each process into uptimes, the periods between restarts. The callback `level` gets the index of a process and one
     /// of its points, and returns the memory or goroutine usage at that point.
-    fn cut(&self, level: impl Fn(usize, &CellPoint) -> f64) -> Vec<Uptime> {
-        let uptimes = |(at, process): (usize, &FleetProcess)| {
+    fn cut(&self, level: impl Fn(usize, &ProcessUsagePoint) -> f64) -> Vec<Uptime> {
+        let uptimes = |(at, process): (usize, &ProcessUsageHistory)| {
             cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
         };
         self.fleet.processes.iter().enumerate().flat_map(uptimes).collect()
     }
 
-    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &CellPoint> {
+    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &ProcessUsagePoint> {
         self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains(point.span.from_ms))
     }
 
@@ -234,7 +241,10 @@ impl LeakPlan {
         // Skip the first and the last ten-minute interval, because they can include profiles from before or after a restart.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
-            let span = TimeSpan::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
+            let span = TimeSpan::new(
+                cells[0].cell() * USAGE_INTERVAL_MS,
+                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_INTERVAL_MS,
+            );
             (
                 ProfileSelection { span, ..self.processes[uptime.process].clone() },
                 cells.iter().map(|point| point.pushes).sum(),
@@ -243,8 +253,8 @@ impl LeakPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime (a
-    /// period between restarts). `probes` holds the result of [`find_sites`] for each selection in the plan's `probes`.
-    pub fn choose_suspects(&self, probes: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
+    /// period between restarts). `probes` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
+    pub fn choose_possibly_leaking_functions(&self, probes: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in probes {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
@@ -273,9 +283,9 @@ impl LeakPlan {
     }
 
     /// Decides whether one function leaks. `sums` has one map for each entry of `processes`, with the function's sum in each ten-minute
-    /// interval. The key is the interval's start in Unix milliseconds, divided by [`CELL_MS`].
-    pub fn judge(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
-        let level = |at: usize, point: &CellPoint| {
+    /// interval. The key is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
+    pub fn check_function_for_leak(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
+        let level = |at: usize, point: &ProcessUsagePoint| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
         let mut uptimes = self.cut(level);

@@ -10,12 +10,13 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{
-    CELL_MS, Fleet, FleetProcess, ProfileSelection, StackReader, TimeSpan, WARM_UP_MS, join_spans, name_of,
+    ProcessUsageHistory, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
+    join_spans, name_of,
 };
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::kinds::CostHistory;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 
 const PEERS_MIN: usize = 2;
 /// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. It is then
@@ -56,25 +57,29 @@ pub struct Outlier {
 
 /// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
 /// period in which that happened.
-pub fn find_outliers(fleet: &Fleet, stacks: StackReader<'_>) -> Vec<Outlier> {
-    let split =
-        |(_, own): (String, Fleet)| own.versions().into_iter().map(move |version| own.filter_by_version(&version.name));
-    let groups: Vec<Fleet> = fleet.environments().into_iter().flat_map(split).collect();
+pub fn find_outliers(fleet: &ServiceProcesses, stacks: StackReader<'_>) -> Vec<Outlier> {
+    let split = |(_, own): (String, ServiceProcesses)| {
+        own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
+    };
+    let groups: Vec<ServiceProcesses> = fleet.split_by_environment().into_iter().flat_map(split).collect();
     let mut outliers: Vec<Outlier> = Vec::new();
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
-            Reverse((span.until_ms / CELL_MS, process.amount_in(span.last(HOUR_MS)) as i64))
+            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.keep_last_ms(HOUR_MS)) as i64))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
-            let name = name_of(process, &group.process_labels());
+            let name = name_of(process, &group.distinguishing_label_names());
             let known = outliers.iter().position(|known| known.process == name);
             if known.is_some_and(|at| outliers[at].span.until_ms >= span.until_ms) {
                 continue;
             }
-            match (known, try_process(group, process, if factor > 0.0 { span } else { span.last(HOUR_MS) }, stacks)) {
+            match (
+                known,
+                try_process(group, process, if factor > 0.0 { span } else { span.keep_last_ms(HOUR_MS) }, stacks),
+            ) {
                 (Some(at), Some(newer)) => outliers[at] = Outlier { span: outliers[at].span.join(newer.span), ..newer },
                 (_, found) => outliers.extend(found),
             }
@@ -85,7 +90,7 @@ pub fn find_outliers(fleet: &Fleet, stacks: StackReader<'_>) -> Vec<Outlier> {
 
 /// Returns the processes of `group` whose CPU use was at least `factor` times the group's median for an hour or more. Each comes with the
 /// most recent such period.
-fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &FleetProcess, TimeSpan)> {
+fn find_episodes(group: &ServiceProcesses, factor: f64) -> Vec<(&ServiceProcesses, &ProcessUsageHistory, TimeSpan)> {
     let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeSpan)>> = BTreeMap::new();
     for (at, process) in group.processes.iter().enumerate() {
         let warm_ms = process.span().from_ms + WARM_UP_MS;
@@ -101,28 +106,33 @@ fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &FleetProcess, Time
         let least = (factor * median).max(EXTRA_MIN);
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
-    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - CELL_MS / 10;
-    let newest = |spans| join_spans(spans, CELL_MS / 2).into_iter().rfind(is_long);
+    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_INTERVAL_MS / 10;
+    let newest = |spans| join_spans(spans, USAGE_INTERVAL_MS / 2).into_iter().rfind(is_long);
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 
-fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: StackReader<'_>) -> Option<Outlier> {
-    let labels = group.process_labels();
-    let hour = span.last(HOUR_MS);
+fn try_process(
+    group: &ServiceProcesses,
+    process: &ProcessUsageHistory,
+    span: TimeSpan,
+    stacks: StackReader<'_>,
+) -> Option<Outlier> {
+    let labels = group.distinguishing_label_names();
+    let hour = span.keep_last_ms(HOUR_MS);
     // The peers must be selected with a single `!=` matcher, because a selector cannot exclude a combination of labels. Use the label for
     // which that matcher keeps the most other processes.
-    let others = |name: &str| -> Vec<&FleetProcess> {
+    let others = |name: &str| -> Vec<&ProcessUsageHistory> {
         group.processes.iter().filter(|other| other.labels.get(name) != process.labels.get(name)).collect()
     };
     let name = labels.iter().max_by_key(|name| others(name).len())?;
     let matcher = Matcher::new(name, MatchOp::NotEqual, process.labels.value_or_empty(name)).ok()?;
     let selector = group.selector.clone().and(Selector::from_matchers(vec![matcher]));
-    let peers = Fleet::new(selector, others(name).into_iter().cloned().collect(), &[]);
-    let own = Fleet::new(group.select(process, &labels), vec![process.clone()], &[]);
-    let sides = [peers.part(hour), own.part(hour)];
+    let peers = ServiceProcesses::new(selector, others(name).into_iter().cloned().collect(), &[]);
+    let own = ServiceProcesses::new(group.select(process, &labels), vec![process.clone()], &[]);
+    let sides = [peers.select_profiles_in(hour), own.select_profiles_in(hour)];
     let usage = [peers.usage(hour), own.usage(hour)];
     let trees = sides.each_ref().map(stacks);
-    let call_paths = CallPaths::new(Subject::Cpu.usual_sample(), trees.each_ref());
+    let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
         // The peers receive the same mix of requests at the same time as the process. So no history is needed to distinguish kinds of
@@ -132,15 +142,23 @@ fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: St
             let part = &sides[side];
             ContrastSide::new(&columns[side], usage[side], move || part.read_own_code(stacks))
         };
-        Contrast::new(&call_paths, Subject::Cpu, [0, 1].map(to_side), periods, history, ContrastPurpose::Outlier)
-            .judge()
-            .ok()?
+        Contrast::new(
+            &call_paths,
+            MeasuredResource::Cpu,
+            [0, 1].map(to_side),
+            periods,
+            history,
+            ContrastPurpose::Outlier,
+        )
+        .judge()
+        .ok()?
     };
     // First test the hour as a whole, which needs no further query. Only if that shows enough extra CPU use, read the hour in shorter
     // periods for the full test.
-    judge(&[]).filter(|judged| judged.growth.excess() >= EXTRA_MIN)?;
+    judge(&[]).filter(|judged| judged.growth.additional_cost() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIOD_COUNT as i64;
-    let read_period = |at: usize| call_paths.map_tree(&stacks(&own.part(TimeSpan::new(edge(at), edge(at + 1)))));
+    let read_period =
+        |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeSpan::new(edge(at), edge(at + 1)))));
     let judged = judge(&std::array::from_fn::<_, PERIOD_COUNT, _>(read_period).each_ref())?;
     Some(Outlier {
         process: name_of(process, &labels),
@@ -150,8 +168,8 @@ fn try_process(group: &Fleet, process: &FleetProcess, span: TimeSpan, stacks: St
         function: judged.function,
         basis: judged.basis,
         span,
-        timeline: group.part(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
+        timeline: group.select_profiles_in(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
         sides,
-        rates: [usage[1].per_process - judged.growth.excess(), usage[1].per_process],
+        rates: [usage[1].per_process - judged.growth.additional_cost(), usage[1].per_process],
     })
 }

@@ -15,7 +15,7 @@ use crate::judge::explanation::Explanation;
 use crate::judge::growth::{CostGrowth, describe_indirect_growth, format_rate};
 use crate::judge::kinds::learn_kinds;
 use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 use crate::percent::format_percent;
 
 /// The size of a drift (a slow growth in cost without a single start) is measured over this much time at the drift's end.
@@ -78,12 +78,12 @@ pub struct Regression {
     /// How the regression began.
     pub onset: RegressionOnset,
     /// How the regression has developed in each environment in which it could be measured, the costliest environment first.
-    pub courses: Vec<RegressionCourse>,
+    pub courses: Vec<RegressionInEnvironment>,
 }
 
 /// How a regression has developed in one environment.
 #[derive(Clone, Debug, Default)]
-pub struct RegressionCourse {
+pub struct RegressionInEnvironment {
     /// The labels that all processes of the environment share.
     pub labels: Labels,
     /// The end of the last profiles that show the regression, or `None` if no profiles of this environment do.
@@ -104,7 +104,7 @@ impl Regression {
 
     /// Returns the size of the regression, and a sentence that describes it. `total` is the cost of the whole service. Both costs are in
     /// the profile type's unit per second.
-    pub fn describe(&self, subject: Subject, total: f64) -> (CostGrowth, String) {
+    pub fn describe(&self, subject: MeasuredResource, total: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
         let part = courses().map(|course| course.affected).sum::<f64>() / total;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
@@ -112,7 +112,7 @@ impl Regression {
             self.is_open() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
-        let amount = format!("{} for all pods", format_rate(subject, growth.excess()));
+        let amount = format!("{} for all pods", format_rate(subject, growth.additional_cost()));
         let detail = match self.onset.measured_function.is_empty() {
             true => growth.describe(subject, &amount),
             false => describe_indirect_growth(&amount),
@@ -145,7 +145,7 @@ impl Regression {
         requests: &Requests,
         baseline: Option<&[&Slice]>,
         since_ms: i64,
-    ) -> Option<RegressionCourse> {
+    ) -> Option<RegressionInEnvironment> {
         let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
         later.sort_by_key(|slice| slice.span);
         let usual = self.onset.per_request.get(&timeline.name);
@@ -171,7 +171,7 @@ impl Regression {
         let mut seen_ms = None;
         let mut clear_ms = 0;
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
-            let matters = growth.excess()
+            let matters = growth.additional_cost()
                 >= SHOWN_FRACTION_MIN * SHOWN_FRACTION_MIN * timeline.subject.share_min() * slice.column.total();
             if matters
                 && growth.rise()
@@ -181,7 +181,7 @@ impl Regression {
                 clear_ms = 0;
                 affected.push((slice, growth));
             } else {
-                clear_ms += slice.span.within(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+                clear_ms += slice.span.intersect_with(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
             // Stop once the extra cost has been absent for two hours. If it returns after that, it is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {
@@ -190,20 +190,20 @@ impl Regression {
         }
         let is_open = clear_ms * 2 < SIDE_MS;
         let fleet = &timeline.fleet;
-        let Some(until_ms) = seen_ms else { return (!is_open).then(RegressionCourse::default) };
+        let Some(until_ms) = seen_ms else { return (!is_open).then(RegressionInEnvironment::default) };
         let length_ms = if self.onset.cause == RegressionCause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
         let (slices, growths): (Vec<&Slice>, Vec<CostGrowth>) = affected.into_iter().unzip();
         let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
         // Measure which share of the environment's cost comes from the affected versions. Use only the last affected hour, so that an
         // earlier canary phase does not lower that share.
-        let end = span_of(&slices).last(SIDE_MS);
+        let end = span_of(&slices).keep_last_ms(SIDE_MS);
         let reach = versions.iter().map(|version| fleet.filter_by_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
-        let affected = reach * fleet.mean_in(span_of(&slices));
+        let affected = reach * fleet.mean_usage_per_second(span_of(&slices));
         let growth =
             growths.into_iter().fold(CostGrowth::default(), CostGrowth::plus).times(affected / add_up(&slices).total());
-        Some(RegressionCourse { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
+        Some(RegressionInEnvironment { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
     }
 
     /// Returns the function's actual and expected cost in each time slice of `later`, counted in samples. An entry is `None` if the
@@ -216,7 +216,7 @@ impl Regression {
     ) -> Option<Vec<Option<CostGrowth>>> {
         let Timeline { call_paths, fleet, .. } = timeline;
         let span = TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
-        let before = baseline.map_or_else(|| timeline.read_column(&fleet.part(span)), add_up);
+        let before = baseline.map_or_else(|| timeline.read_column(&fleet.select_profiles_in(span)), add_up);
         if before.total() < SAMPLES_MIN || later.is_empty() {
             return None;
         }

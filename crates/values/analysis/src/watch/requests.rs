@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::Labels;
-use flamelake_model::label_meaning::Meaning;
+use flamelake_model::label_meaning::LabelMeaning;
 
-use super::fleet::{CELL_MS, Fleet, TimeSpan};
+use super::fleet::{ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS};
 use super::timeline::{Slice, span_of};
 use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, STANDARD_ERRORS_MIN};
 use crate::judge::growth::CostGrowth;
@@ -17,29 +17,30 @@ const GROWTH_MIN: f64 = 0.1;
 
 /// One time series of request rates.
 #[derive(Clone, Debug)]
-pub struct RequestSeries {
+pub struct RequestRateSeries {
     /// The labels that say where the requests were served, such as the namespace. The series applies to a process unless the process has a
     /// different value for one of these labels.
     pub labels: Labels,
-    /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by [`CELL_MS`].
+    /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
     pub cells: BTreeMap<i64, f64>,
 }
 
 /// The cost per second and the requests per second of one environment, for each ten-minute interval. The key is the interval's start
-/// divided by [`CELL_MS`].
+/// divided by [`USAGE_INTERVAL_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
 impl Requests {
     /// Pairs the cost of an environment with its request rates. A request series is used only if more than 90 % of the cost of the
     /// processes that it applies to is in this environment. The result is empty if no series qualifies.
-    pub(super) fn new(all: &[RequestSeries], environment: &Fleet, service: &Fleet) -> Self {
-        let cost = |fleet: &Fleet, series: &RequestSeries| -> f64 {
+    pub(super) fn new(all: &[RequestRateSeries], environment: &ServiceProcesses, service: &ServiceProcesses) -> Self {
+        let cost = |fleet: &ServiceProcesses, series: &RequestRateSeries| -> f64 {
             // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses
             // `k8s.namespace.name`.
-            let differs =
-                |place: &Meaning, own| place.find(&series.labels).zip(place.find(own)).is_some_and(|(a, b)| a != b);
-            let agrees = |own| !Meaning::DEPLOYMENT_SCOPES.iter().any(|place| differs(place, own));
+            let differs = |place: &LabelMeaning, own| {
+                place.find_label_value(&series.labels).zip(place.find_label_value(own)).is_some_and(|(a, b)| a != b)
+            };
+            let agrees = |own| !LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()
@@ -51,7 +52,11 @@ impl Requests {
         let mut cells = BTreeMap::<i64, (f64, f64)>::new();
         let mut counts = BTreeMap::<i64, f64>::new();
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
-            let used = || environment.usage(TimeSpan::new(cell * CELL_MS, (cell + 1) * CELL_MS)).together();
+            let used = || {
+                environment
+                    .usage(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
+                    .total_of_all_processes()
+            };
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
             *counts.entry(*cell).or_default() += 1.0;
         }
@@ -63,7 +68,8 @@ impl Requests {
 
     /// Returns the mean cost per second and the mean requests per second, over the ten-minute intervals that are mostly within `span`.
     fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
-        let [first, end] = [span.from_ms, span.until_ms].map(|at_ms| (at_ms + CELL_MS / 2).div_euclid(CELL_MS));
+        let [first, end] =
+            [span.from_ms, span.until_ms].map(|at_ms| (at_ms + USAGE_INTERVAL_MS / 2).div_euclid(USAGE_INTERVAL_MS));
         let count = self.0.range(first..end).count() as f64;
         self.0
             .range(first..end)

@@ -7,20 +7,22 @@
 use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
-use super::fleet::{CELL_MS, Fleet, PAUSE_MS, ProfileSelection, StackReader, TimeSpan, WARM_UP_MS};
-use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionCourse, RegressionOnset};
-use super::requests::{RequestSeries, Requests};
+use super::fleet::{
+    PAUSE_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
+};
+use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
+use super::requests::{RequestRateSeries, Requests};
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::judge::call_paths::intersect;
 use crate::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERIOD_COUNT};
 use crate::judge::growth::{NoVerdictReason, describe_doubt};
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 
 /// How far back profiles are read in order to learn how much a service's costs normally vary.
-pub const HISTORY_MS: i64 = DAY_MS;
+pub const REGRESSION_HISTORY_MS: i64 = DAY_MS;
 /// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
 /// time that is compared.
-pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
+pub const RELEASE_PASS_AGE_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
 /// The baseline of a comparison should have at least this many samples. If it has fewer, it is extended into the past, up to a length of
@@ -65,7 +67,7 @@ pub struct Rollout {
 #[derive(Debug)]
 pub struct RegressionSearch {
     /// The measurement that is searched, such as CPU time.
-    pub subject: Subject,
+    pub subject: MeasuredResource,
     /// The time span that is searched for regressions that did not come with a release. Its end is treated as the current time.
     pub span: TimeSpan,
     /// The releases to check, as pairs of a version and an environment name.
@@ -74,7 +76,7 @@ pub struct RegressionSearch {
     /// for a pass.
     pub may_wait: bool,
     /// The requests of the service, if they are counted.
-    pub requests: Vec<RequestSeries>,
+    pub requests: Vec<RequestRateSeries>,
     /// Both input and output. Before the search, it holds the regressions that are already known. The search appends new ones, and records
     /// for every regression how it has developed in each environment.
     pub regressions: Vec<Regression>,
@@ -85,8 +87,8 @@ pub struct RegressionSearch {
 impl RegressionSearch {
     /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
     /// time, so that only that environment's stacks are in memory.
-    pub fn run(&mut self, service: &Fleet, stacks: StackReader<'_>) {
-        for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
+    pub fn run(&mut self, service: &ServiceProcesses, stacks: StackReader<'_>) {
+        for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
             let read = is_due.then(|| Timeline::read(self.subject, name, fleet, stacks));
@@ -113,7 +115,7 @@ struct Scan<'a> {
     timeline: &'a Timeline<'a>,
     requests: Requests,
     /// How each regression has developed in this environment, in the order of [`RegressionSearch::regressions`].
-    courses: Vec<Option<RegressionCourse>>,
+    courses: Vec<Option<RegressionInEnvironment>>,
     /// The start times of known regressions. The baseline of a comparison never extends across one of these times, because it would mix
     /// costs from before and after.
     cuts_ms: Vec<i64>,
@@ -149,7 +151,7 @@ impl<'a> Scan<'a> {
         let since_ms = stages[stage].span().from_ms;
         let last = after.last().map_or(stage, |slice| slice.stage);
         let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
-        let is_young = is_running && now_ms < since_ms + JUDGED_AFTER_MS;
+        let is_young = is_running && now_ms < since_ms + RELEASE_PASS_AGE_MIN_MS;
         match span_of(after).length_ms() * 2 < SIDE_MS {
             is_short if is_young && (is_short || self.search.may_wait) => Some(NoVerdictReason::TooYoung),
             true if after.is_empty() && is_running => Some(NoVerdictReason::TooFewSamples),
@@ -174,7 +176,7 @@ impl<'a> Scan<'a> {
         // baseline. Require a quarter of its earlier processes, so that a few pods left over from a rollout do not count.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
-        let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
+        let is_beside = old.span().until_ms + USAGE_INTERVAL_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
@@ -250,7 +252,13 @@ impl<'a> Scan<'a> {
     /// period in which one version ran). More time is used if that hour has few samples. If the stage is short, slices of earlier versions
     /// are added.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
-        let cut_ms = self.cuts_ms.iter().copied().filter(|cut| *cut < until_ms - CELL_MS / 2).max().unwrap_or(i64::MIN);
+        let cut_ms = self
+            .cuts_ms
+            .iter()
+            .copied()
+            .filter(|cut| *cut < until_ms - USAGE_INTERVAL_MS / 2)
+            .max()
+            .unwrap_or(i64::MIN);
         let mut slices = Vec::new();
         let mut samples = 0.0;
         let mut next = Some(stage);
@@ -303,7 +311,7 @@ impl<'a> Scan<'a> {
             let mut longer = (at + PERIOD_COUNT..slices.len()).map(|last| &slices[at + 1..=last]);
             let Some(after) = longer.find(|after| span_of(after).length_ms() >= SIDE_MS) else { break };
             if span_of(after).until_ms <= self.search.span.from_ms
-                || slice.span.from_ms - timeline.slices[0].span.from_ms < HISTORY_MS / 4
+                || slice.span.from_ms - timeline.slices[0].span.from_ms < REGRESSION_HISTORY_MS / 4
             {
                 continue;
             }
@@ -321,7 +329,8 @@ impl<'a> Scan<'a> {
             // Repeat the test with a history that includes the time after the change. After a code change, the function's cost again rises
             // and falls with its controls (other code that serves the same requests). After a change in traffic, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
-            let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
+            let until_ms =
+                (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_HISTORY_MS / 2);
             let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), ContrastPurpose::Step);
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
@@ -329,7 +338,7 @@ impl<'a> Scan<'a> {
             // Estimate when the change began within a time slice. For example, if a slice shows a third of the full growth, the change
             // began a third of the slice's length before its end.
             let share = |slices: &[&Slice]| {
-                contrast.measure(&judged.measured, &add_up(slices)).excess() / add_up(slices).total()
+                contrast.measure(&judged.measured, &add_up(slices)).additional_cost() / add_up(slices).total()
             };
             let changed_ms = |slice: &Slice| {
                 ((share(&[slice]) / share(&after[1..])).clamp(0.0, 1.0) * slice.span.length_ms() as f64) as i64
@@ -349,8 +358,9 @@ impl<'a> Scan<'a> {
         let all = span_of(&timeline.slices.iter().collect::<Vec<_>>());
         let stations = [0, 1, 2, 3, 4].map(|at| {
             let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
-            let is_inside =
-                |slice: &&Slice| slice.span.within(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
+            let is_inside = |slice: &&Slice| {
+                slice.span.intersect_with(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0
+            };
             timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
         });
         // With less than two days of profiles, the daily traffic cycle could be mistaken for a drift.
@@ -392,7 +402,7 @@ impl<'a> Scan<'a> {
                 ..RegressionOnset::default()
             },
             basis: judged.basis,
-            courses: vec![RegressionCourse {
+            courses: vec![RegressionInEnvironment {
                 labels: self.timeline.fleet.shared_labels(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
                 is_open: span_of(sides[1]).until_ms + SIDE_MS > self.search.span.until_ms,
@@ -417,7 +427,7 @@ impl<'a> Scan<'a> {
         // Decide whether `new` is already known. Two regressions from releases are the same if they name the same version. A regression
         // without a release matches a known one in the same code. The known one must have begun at about the same time, or still have been
         // present when `new` began.
-        let is_same = |(old, here): (&Regression, &Option<RegressionCourse>)| {
+        let is_same = |(old, here): (&Regression, &Option<RegressionInEnvironment>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
             let is_related = new.function.is_empty() || !intersect(paths(old), paths(&new)).is_empty();

@@ -5,12 +5,12 @@ use std::cell::LazyCell;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{CELL_MS, Fleet, ProfileSelection, StackReader, TimeSpan, WARM_UP_MS};
+use super::fleet::{ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::growth::FleetUsage;
 use crate::judge::kinds::CostHistory;
-use crate::judge::subject::Subject;
+use crate::judge::subject::MeasuredResource;
 
 /// The preferred length of each of the two periods that are compared: the baseline, and the time after a change. A release must run for at
 /// least half of this time to pass.
@@ -31,7 +31,7 @@ const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 #[derive(Debug)]
 pub(super) struct Stage {
     pub(super) version: String,
-    pub(super) fleet: Fleet,
+    pub(super) fleet: ServiceProcesses,
     /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
     pub(super) runs: Vec<TimeSpan>,
     pub(super) warm_up_ms: i64,
@@ -39,7 +39,7 @@ pub(super) struct Stage {
 
 impl Stage {
     /// Divides the time of these processes into stages (periods in which one version ran), oldest first.
-    fn list(fleet: &Fleet) -> Vec<Self> {
+    fn list(fleet: &ServiceProcesses) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(TimeSpan, &str)> =
             versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
@@ -78,7 +78,7 @@ impl Stage {
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
-        let head_ms = if warm_ms < SIDE_MS + CELL_MS { warm_ms } else { SIDE_MS };
+        let head_ms = if warm_ms < SIDE_MS + USAGE_INTERVAL_MS { warm_ms } else { SIDE_MS };
         let least = if is_newest || head_ms * 2 >= SIDE_MS { PERIOD_COUNT as i64 } else { 1 };
         let parts = [(0, head_ms, least), (head_ms, warm_ms - head_ms, 1)].into_iter().filter(|part| part.1 > 0);
         let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {
@@ -112,10 +112,10 @@ pub(super) fn add_up(slices: &[&Slice]) -> CostColumn {
 /// The costs of one environment over time, divided into time slices. All slices count their samples on the same set of call paths, so that
 /// they can be compared.
 pub(super) struct Timeline<'a> {
-    pub(super) subject: Subject,
+    pub(super) subject: MeasuredResource,
     /// The name of the environment.
     pub(super) name: String,
-    pub(super) fleet: Fleet,
+    pub(super) fleet: ServiceProcesses,
     pub(super) stages: Vec<Stage>,
     /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
@@ -126,10 +126,17 @@ pub(super) struct Timeline<'a> {
 impl<'a> Timeline<'a> {
     /// Reads the stacks of these processes for each time slice. Returns `None` if they have no profiles. The call paths to track are chosen
     /// from two trees: one for the whole time, and one for the newest hours.
-    pub(super) fn read(subject: Subject, name: String, fleet: Fleet, stacks: StackReader<'a>) -> Option<Self> {
+    pub(super) fn read(
+        subject: MeasuredResource,
+        name: String,
+        fleet: ServiceProcesses,
+        stacks: StackReader<'a>,
+    ) -> Option<Self> {
         let stages = Stage::list(&fleet);
-        let parts =
-            [fleet.part(fleet.span()?), stages.last().map(|stage| stage.fleet.part(stage.span().last(3 * SIDE_MS)))?];
+        let parts = [
+            fleet.select_profiles_in(fleet.span()?),
+            stages.last().map(|stage| stage.fleet.select_profiles_in(stage.span().keep_last_ms(3 * SIDE_MS)))?,
+        ];
         let call_paths = CallPaths::new(subject.usual_sample(), parts.each_ref().map(stacks).each_ref());
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
@@ -139,7 +146,7 @@ impl<'a> Timeline<'a> {
                 stage: at,
                 span,
                 process_ms: stage.fleet.time_in(span),
-                column: call_paths.map_tree(&stacks(&stage.fleet.part(span))),
+                column: call_paths.map_tree(&stacks(&stage.fleet.select_profiles_in(span))),
             };
             slices.extend(stage.cut(slice_ms, at + 1 == stages.len()).into_iter().map(slice));
         }
@@ -159,7 +166,7 @@ impl<'a> Timeline<'a> {
     /// `stage`.
     pub(super) fn part(&self, stage: usize, slices: &[&Slice]) -> ProfileSelection {
         let own: Vec<&Slice> = slices.iter().copied().filter(|slice| slice.stage == stage).collect();
-        self.stages[stage].fleet.part(span_of(&own))
+        self.stages[stage].fleet.select_profiles_in(span_of(&own))
     }
 
     /// Finds the version that a release replaced. `stage` and the result are indexes into `stages`. The result is the earlier stage with
@@ -172,7 +179,7 @@ impl<'a> Timeline<'a> {
         stages.into_iter().max_by_key(|at| {
             let own = &self.stages[*at];
             let moment = TimeSpan::new(since_ms - MINUTE_MS, since_ms);
-            (own.fleet.time_in(moment.within(own.span())), own.span().until_ms)
+            (own.fleet.time_in(moment.intersect_with(own.span())), own.span().until_ms)
         })
     }
 
@@ -231,7 +238,7 @@ impl<'a> Timeline<'a> {
         }
         let warm_up_variance = starts as f64 * (WARM_UP_ERROR_MS / process_ms.max(1) as f64).powi(2);
         let read = Box::new(move || self.read_processes(slices));
-        let read_own_code = move || self.fleet.part(span_of(slices)).read_own_code(self.stacks);
+        let read_own_code = move || self.fleet.select_profiles_in(span_of(slices)).read_own_code(self.stacks);
         ContrastSide {
             warm_up_variance,
             processes: LazyCell::new(read),
@@ -250,7 +257,7 @@ impl<'a> Timeline<'a> {
             fleet.processes.iter().filter(|process| process.time_in(span) * 3 >= span.length_ms()).collect();
         running.sort_by_key(|process| process.span().from_ms);
         running.truncate(if running.len() > 1 { PROCESSES_MAX } else { 0 });
-        let labels = fleet.process_labels();
+        let labels = fleet.distinguishing_label_names();
         let read = |process| self.read_column(&ProfileSelection::new(fleet.select(process, &labels), span));
         running.into_iter().map(read).filter(|column| column.total() > 0.0).collect()
     }

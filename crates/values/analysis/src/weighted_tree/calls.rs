@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 use std::collections::{BinaryHeap, HashMap};
 use std::ops::AddAssign;
 
-use flamelake_model::tree::{OTHER, ROOT};
+use flamelake_model::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
 
 use super::WeightedTree;
 use crate::cost::Cost;
@@ -20,7 +20,7 @@ use crate::report::CallRow;
 
 /// Limits on the size of a list of callers or callees.
 #[derive(Clone, Copy, Debug)]
-pub struct CallLimits {
+pub struct CallListLimits {
     /// Maximum number of calls between the requested function and a listed row.
     pub depth: usize,
     /// Maximum number of rows, not counting the requested function. If children of a row are left out, one extra row shows their sum.
@@ -29,31 +29,31 @@ pub struct CallLimits {
 
 impl WeightedTree {
     /// Lists a function and its callers in preorder, costliest first. The list is empty if the function has no cost.
-    pub fn callers(&self, function: &str, limits: CallLimits, total: &Reading) -> Vec<CallRow> {
+    pub fn callers(&self, function: &str, limits: CallListLimits, total: &Reading) -> Vec<CallRow> {
         let frames = Frames::new(self, Some(function));
         let step = |path: Path, next: &mut Vec<Path>| {
             let caller = frames.parents[path.at as usize];
-            next.extend((caller != ROOT).then_some(Path { at: caller, ..path }));
+            next.extend((caller != ROOT_NODE).then_some(Path { at: caller, ..path }));
         };
         frames.list(function, frames.calls(function), step, limits, total)
     }
 
     /// Lists a function and its callees in preorder, costliest first. Without a function, it lists the whole tree as it is.
-    pub fn callees(&self, function: Option<&str>, limits: CallLimits, total: &Reading) -> Vec<CallRow> {
+    pub fn callees(&self, function: Option<&str>, limits: CallListLimits, total: &Reading) -> Vec<CallRow> {
         let frames = Frames::new(self, function);
-        let mut first_child = vec![ROOT; frames.names.len()];
-        let mut next_sibling = vec![ROOT; frames.names.len()];
+        let mut first_child = vec![ROOT_NODE; frames.names.len()];
+        let mut next_sibling = vec![ROOT_NODE; frames.names.len()];
         for node in (1..frames.names.len()).filter(|node| Some(frames.names[*node]) != function) {
             next_sibling[node] = std::mem::replace(&mut first_child[frames.parents[node] as usize], node as u32);
         }
         let step = |path: Path, next: &mut Vec<Path>| {
             let mut child = first_child[path.at as usize];
-            while child != ROOT {
+            while child != ROOT_NODE {
                 next.push(Path::to(child));
                 child = next_sibling[child as usize];
             }
         };
-        let starts = function.map_or_else(|| vec![Path::to(ROOT)], |function| frames.calls(function));
+        let starts = function.map_or_else(|| vec![Path::to(ROOT_NODE)], |function| frames.calls(function));
         frames.list(function.unwrap_or("total"), starts, step, limits, total)
     }
 }
@@ -122,12 +122,12 @@ struct Frames<'a> {
 impl<'a> Frames<'a> {
     fn new(tree: &'a WeightedTree, function: Option<&str>) -> Self {
         let mut names = vec![""];
-        let mut parents = vec![ROOT];
-        let mut firsts = vec![ROOT];
+        let mut parents = vec![ROOT_NODE];
+        let mut firsts = vec![ROOT_NODE];
         let mut costs = vec![ExactCosts::default(); tree.sums.len() + 1];
         for (node, (parent, name, sum)) in (1..).zip(tree.sums.iter()) {
             let parent = firsts[parent as usize];
-            let is_repeat = function.is_some() && parent != ROOT && names[parent as usize] == name;
+            let is_repeat = function.is_some() && parent != ROOT_NODE && names[parent as usize] == name;
             let first = if is_repeat { parent } else { node };
             let own = ExactCost { sum, units: tree.units[node as usize] };
             costs[first as usize] += ExactCosts { own, total: own };
@@ -160,7 +160,7 @@ impl<'a> Frames<'a> {
         name: &str,
         starts: Vec<Path>,
         step: impl Fn(Path, &mut Vec<Path>),
-        limits: CallLimits,
+        limits: CallListLimits,
         total: &Reading,
     ) -> Vec<CallRow> {
         let root = self.candidate(name, None, starts);
@@ -246,7 +246,7 @@ fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> V
     while let Some((at, other)) = todo.pop() {
         let row = &listed[at];
         let (depth, name, costs) =
-            if other { (row.depth + 1, OTHER, row.rest) } else { (row.depth, row.name, row.costs) };
+            if other { (row.depth + 1, TRUNCATED_NODE_NAME, row.rest) } else { (row.depth, row.name, row.costs) };
         let own = to_amount(costs.own);
         let total = to_amount(costs.total);
         rows.push(CallRow { depth, function: name.to_owned(), own, total, other });

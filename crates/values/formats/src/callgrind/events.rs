@@ -3,7 +3,7 @@
 use flamelake_pprof::ProfileHeader;
 
 use crate::text_type::SuffixProfileType;
-use crate::{FormatError, RequestParams};
+use crate::{FormatError, IngestQueryParams};
 
 /// A quantity that a callgrind file measures, such as instructions or time.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +52,11 @@ const HEAP: [(&str, &str, &str); 6] = [
 ];
 
 /// Chooses the profile type and the unit conversion for each event.
-pub(super) fn measures(events: &[Event], creator: &str, source: &RequestParams) -> Result<Vec<Measure>, FormatError> {
+pub(super) fn measures(
+    events: &[Event],
+    creator: &str,
+    source: &IngestQueryParams,
+) -> Result<Vec<Measure>, FormatError> {
     let mut measures: Vec<Measure> = Vec::new();
     for event in events {
         let (stem, unit) = split_unit(&event.name);

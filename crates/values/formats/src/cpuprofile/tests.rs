@@ -46,13 +46,13 @@ fn hits_count_where_there_are_no_samples() {
 #[test]
 fn the_file_says_when() {
     let asked = source("s").from_ns;
-    let taken = |start_us: i64, source: &RequestParams| {
+    let taken = |start_us: i64, source: &IngestQueryParams| {
         let end_us = start_us + 4_000_000;
         let file = format!(r#"{{"nodes":{NODES},"startTime":{start_us},"endTime":{end_us},"samples":[2,3]}}"#);
         let frame = &crate::tests::frames(&series(file.as_bytes(), source, limits()).unwrap()[0])[0];
         (frame.time_ns, frame.duration_ns)
     };
-    let silent = RequestParams { has_time: false, ..source("s") };
+    let silent = IngestQueryParams { has_time: false, ..source("s") };
     let at = |time_ns| (time_ns, 4_000_000_000);
     assert_eq!(taken(asked / 1000 - 3_500_000_000, &silent), at(asked - 3_500_000_000_000));
     assert_eq!(taken(asked / 1000 - 7_000_000, &source("s")), at(asked));
@@ -128,7 +128,7 @@ fn fuzz_cpuprofile() {
         r#"{"head":{"functionName":"a","id":1,"children":[{"functionName":"b","id":2,"hitCount":2}]},"samples":[1]}"#
             .to_owned(),
     ];
-    flamelake_testkit::fuzz::run("cpuprofile", &corpus.map(String::into_bytes), |input| {
+    flamelake_testkit::fuzz::fuzz_with_mutations("cpuprofile", &corpus.map(String::into_bytes), |input| {
         let _ = series(input, &source("s"), limits());
     });
 }

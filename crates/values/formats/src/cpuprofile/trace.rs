@@ -15,7 +15,7 @@ use super::{BODY_PER_PROFILE_MAX, File, Node, SampledNode};
 use crate::json::{self, Integer, Number, Text};
 use crate::series::SeriesList;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
+use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 /// Maximum number of profiles in a trace. Each becomes a series.
 const PROFILES_MAX: usize = 1000;
@@ -83,7 +83,11 @@ pub(crate) fn has_samples(text: &str) -> bool {
 }
 
 /// Decodes a Chrome trace into one series for each CPU profile in it. Each series carries the name of the profiled thread.
-pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    body: &[u8],
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }

@@ -1,7 +1,7 @@
 //! Detects protobuf formats. Messages carry no type name, so the format is inferred from the
 //! structure of their first field.
 
-use flamelake_pprof::reader::{BYTES, FIXED32, FIXED64, Reader, VARINT};
+use flamelake_pprof::reader::{BYTES, FIXED32, FIXED64, ProtobufReader, VARINT};
 
 use crate::Format;
 
@@ -41,20 +41,20 @@ enum Wire<'a> {
 
 /// Iterates over the fields of a message. At invalid data, yields one `None` and stops.
 fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u32, Wire<'_>)>> {
-    let mut rest = Reader::new(message);
+    let mut rest = ProtobufReader::new(message);
     std::iter::from_fn(move || {
         if rest.is_empty() {
             return None;
         }
         let field = field(&mut rest);
         if field.is_none() {
-            rest = Reader::new(&[]);
+            rest = ProtobufReader::new(&[]);
         }
         Some(field)
     })
 }
 
-fn field<'a>(rest: &mut Reader<'a>) -> Option<(u32, Wire<'a>)> {
+fn field<'a>(rest: &mut ProtobufReader<'a>) -> Option<(u32, Wire<'a>)> {
     match rest.tag().ok()? {
         (number, BYTES) => Some((number, Wire::Bytes(rest.bytes().ok()?))),
         (number, wire @ (VARINT | FIXED32 | FIXED64)) => rest.skip(number, wire).ok().map(|()| (number, Wire::Number)),

@@ -18,7 +18,7 @@ fn is(body: &[u8]) -> Option<&'static str> {
 
 #[test]
 fn each_format_is_told_by_its_bytes() {
-    let pprof = ProfileBuilder::cpu().folded("main;work 3\n").plain();
+    let pprof = ProfileBuilder::cpu().folded_stacks("main;work 3\n").encode_uncompressed();
     for (body, format) in [
         (pprof.as_slice(), Some("pprof")),
         (b"\x0a\x04\x08\x01\x10\x02", Some("pprof")),
@@ -175,7 +175,7 @@ fn words_and_formats_are_the_same() {
 
 #[test]
 fn fuzz_what_a_file_is() {
-    let pprof = ProfileBuilder::cpu().folded("main;work 3\n").plain();
+    let pprof = ProfileBuilder::cpu().folded_stacks("main;work 3\n").encode_uncompressed();
     let corpus = [
         pprof,
         TREE.to_vec(),
@@ -184,7 +184,7 @@ fn fuzz_what_a_file_is() {
         b"main;work 3\n".to_vec(),
         b"a 1 [000] 1.5: 3 cycles:u: \n\t1f main+0x1 (a)\n  a.c:1\n".to_vec(),
     ];
-    fuzz::run("format", &corpus, |body| {
+    fuzz::fuzz_with_mutations("format", &corpus, |body| {
         let _ = Format::detect(body);
     });
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::shown::{decode_any_format, own_costs, render_file};
-use crate::{Content, Format};
+use crate::{Format, ProfileContent};
 
 const META: &str = r#""meta":{"preprocessedProfileVersion":49,"interval":0.5,"startTime":1795359000000,"sampleUnits":{"threadCPUDelta":"µs"}}"#;
 const TEXTS: &str = r#""stringArray":["main","draw","app.js"]"#;
@@ -29,7 +29,7 @@ fn all_layouts_give_the_same_profile() {
     let shared_texts = format!(r#"{{{META},"shared":{{{TEXTS}}},"threads":[{{{SAMPLES},{TABLES}}}]}}"#);
     for text in [file(SAMPLES), shared_texts, newest()] {
         assert_eq!(render_file(&text), EXPECTED, "{text}");
-        let Content::Tables(tables) = &decode_any_format(text).unwrap().series[0].profiles[0].content else {
+        let ProfileContent::Tables(tables) = &decode_any_format(text).unwrap().series[0].profiles[0].content else {
             panic!("tables")
         };
         assert_eq!(tables.duration_ns(), 2_500_000);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::reader::{BYTES, Reader, VARINT};
+use flamelake_pprof::reader::{BYTES, ProtobufReader, VARINT};
 use flamelake_testkit::wire;
 
 use crate::PushSeries;
@@ -378,7 +378,7 @@ pub(crate) fn summary(series: &PushSeries) -> Summary {
     let mut out = Summary::default();
     let mut types = Vec::new();
     let mut sums = Vec::new();
-    let mut reader = Reader::new(&message);
+    let mut reader = ProtobufReader::new(&message);
     while !reader.is_empty() {
         match reader.tag().unwrap() {
             (1, BYTES) => {
@@ -412,14 +412,14 @@ pub(crate) fn summary(series: &PushSeries) -> Summary {
 /// Collects the values of the given varint fields of a message, packed or not.
 fn numbers(message: &[u8], fields: &[u32]) -> Vec<Vec<i64>> {
     let mut out = vec![Vec::new(); fields.len()];
-    let mut reader = Reader::new(message);
+    let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
         let (field, wire) = reader.tag().unwrap();
         let at = fields.iter().position(|own| *own == field);
         match (at, wire) {
             (Some(at), VARINT) => out[at].push(reader.varint().unwrap() as i64),
             (Some(at), BYTES) => {
-                let mut packed = Reader::new(reader.bytes().unwrap());
+                let mut packed = ProtobufReader::new(reader.bytes().unwrap());
                 while !packed.is_empty() {
                     out[at].push(packed.varint().unwrap() as i64);
                 }

@@ -18,7 +18,7 @@ pub(crate) fn write_frame_name(pools: &Pools<'_>, method: i64, out: &mut String)
 fn write_class(name: &str, out: &mut String) {
     match library(name) {
         Some(library) => out.push_str(library),
-        None => java_name::write_class(name, out),
+        None => java_name::write_normalised_class_name(name, out),
     }
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn write_allocated(class: &str, out: &mut String) {
         _ => element.strip_prefix('L').unwrap_or(element).trim_end_matches(';'),
     };
     let mut stable = String::new();
-    java_name::write_class(element, &mut stable);
+    java_name::write_normalised_class_name(element, &mut stable);
     out.extend([ALLOCATED_CLASS_PREFIX, &stable.replace('/', "."), &"[]".repeat(dimensions)]);
 }
 

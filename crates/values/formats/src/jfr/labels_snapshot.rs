@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
+use flamelake_pprof::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
 
 use crate::FormatError;
 
@@ -58,9 +58,9 @@ impl LabelsSnapshot {
         labels
     }
 
-    fn read(message: &[u8]) -> Result<Self, Fault> {
+    fn read(message: &[u8]) -> Result<Self, ProtobufErrorMessage> {
         let mut snapshot = Self::default();
-        let mut reader = Reader::new(message);
+        let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             match reader.tag()? {
                 (1, BYTES) => {
@@ -81,10 +81,10 @@ impl LabelsSnapshot {
 }
 
 /// Reads a protobuf map entry with an integer key and a length-delimited value.
-fn entry(message: &[u8]) -> Result<(i64, &[u8]), Fault> {
+fn entry(message: &[u8]) -> Result<(i64, &[u8]), ProtobufErrorMessage> {
     let mut key = 0;
     let mut value = &[][..];
-    let mut reader = Reader::new(message);
+    let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
         match reader.tag()? {
             (1, VARINT) => key = reader.varint()? as i64,
@@ -96,14 +96,14 @@ fn entry(message: &[u8]) -> Result<(i64, &[u8]), Fault> {
 }
 
 /// Reads the key-value map of a context.
-fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, Fault> {
+fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, ProtobufErrorMessage> {
     let mut pairs = Vec::new();
-    let mut reader = Reader::new(message);
+    let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
         match reader.tag()? {
             (1, BYTES) => {
                 let mut pair = (0, 0);
-                let mut entry = Reader::new(reader.bytes()?);
+                let mut entry = ProtobufReader::new(reader.bytes()?);
                 while !entry.is_empty() {
                     match entry.tag()? {
                         (1, VARINT) => pair.0 = entry.varint()? as i64,

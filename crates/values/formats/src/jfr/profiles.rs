@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::{DecodeError, ProfileHeader, TablesBuilder};
+use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTablesBuilder};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use xxhash_rust::xxh3::xxh3_128;
@@ -15,7 +15,7 @@ use crate::jfr::pools::{Frame, Pools};
 use crate::jfr::settings::Settings;
 use crate::jfr::tally::{EventCategory, PresentCategories, Weights};
 use crate::jfr::threads::pool_name;
-use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
+use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 /// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
@@ -26,7 +26,7 @@ const IDLE_MAX: usize = 4096;
 /// The profiles under construction, and the pending samples of the current chunk.
 #[derive(Debug)]
 pub(crate) struct Profiles<'a> {
-    source: &'a RequestParams,
+    source: &'a IngestQueryParams,
     labels: &'a LabelsSnapshot,
     limits: DecodeLimits,
     pub(crate) settings: Settings,
@@ -40,7 +40,7 @@ pub(crate) struct Profiles<'a> {
 
 #[derive(Debug)]
 struct Writer {
-    tables: TablesBuilder,
+    tables: ProfileTablesBuilder,
     /// Sample indexes by the hash of stack and labels. A long recording repeats the same stacks in every chunk.
     known: HashMap<u128, usize, foldhash::fast::RandomState>,
     /// The sampling period of the latest chunk.
@@ -48,7 +48,7 @@ struct Writer {
 }
 
 impl<'a> Profiles<'a> {
-    pub(crate) fn new(source: &'a RequestParams, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
+    pub(crate) fn new(source: &'a IngestQueryParams, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
         let chunk = HashMap::default();
         let writers = BTreeMap::new();
         Self {
@@ -132,7 +132,7 @@ impl<'a> Profiles<'a> {
         for ((kind, trace, context), values) in samples {
             let limits = self.limits;
             let writer = self.writers.entry(kind).or_insert_with(|| {
-                let mut tables = TablesBuilder::new(limits.bytes_max);
+                let mut tables = ProfileTablesBuilder::new(limits.bytes_max);
                 tables.reserve(room, 0);
                 Writer { tables, known: HashMap::default(), period: 0 }
             });
@@ -147,8 +147,8 @@ impl<'a> Profiles<'a> {
             if let Some(class) = context.class.and_then(|class| pools.class_name(class)) {
                 name.clear();
                 write_allocated(class, &mut name);
-                let text = writer.text(name.as_bytes())?;
-                locations.push(writer.location_of(text, 0)?);
+                let text = writer.intern_string(name.as_bytes())?;
+                locations.push(writer.intern_location_by_name_id(text, 0)?);
             }
             // An event without a stack trace is still added, with an empty stack.
             for frame @ (method, line) in pools.trace(trace).unwrap_or_default() {
@@ -160,12 +160,12 @@ impl<'a> Profiles<'a> {
                             None => {
                                 name.clear();
                                 write_frame_name(pools, *method, &mut name);
-                                let text = writer.text(name.as_bytes())?;
+                                let text = writer.intern_string(name.as_bytes())?;
                                 names.insert(*method, text);
                                 text
                             }
                         };
-                        let location = writer.location_of(text, *line)?;
+                        let location = writer.intern_location_by_name_id(text, *line)?;
                         known.insert(*frame, location);
                         location
                     }
@@ -177,7 +177,7 @@ impl<'a> Profiles<'a> {
             for (key, value) in
                 self.labels.labels_for(context).into_iter().chain(thread.map(|name| ("thread_name".to_owned(), name)))
             {
-                labels.push((writer.text(key.as_bytes())?, writer.text(value.as_bytes())?));
+                labels.push((writer.intern_string(key.as_bytes())?, writer.intern_string(value.as_bytes())?));
             }
             let values = &values[..kind.columns()];
             bytes.clear();
@@ -189,11 +189,11 @@ impl<'a> Profiles<'a> {
             match samples.entry(xxh3_128(&bytes)) {
                 Entry::Occupied(known) => writer.add_to_sample(*known.get(), values),
                 Entry::Vacant(new) => {
-                    if writer.samples() >= limits.samples_max {
-                        return Err(too_many(writer.samples() + 1, limits));
+                    if writer.sample_count() >= limits.samples_max {
+                        return Err(too_many(writer.sample_count() + 1, limits));
                     }
-                    new.insert(writer.samples());
-                    writer.sample(locations.iter().copied(), values, labels.into_iter())?;
+                    new.insert(writer.sample_count());
+                    writer.add_sample(locations.iter().copied(), values, labels.into_iter())?;
                 }
             }
         }
@@ -208,7 +208,7 @@ impl<'a> Profiles<'a> {
         let event = self.settings.event();
         let more: &[(&str, &str)] = &[("jfr_event", event)];
         let more = if event.is_empty() { &[] } else { more };
-        let finish = |kind: Kind, tables: TablesBuilder, period| -> Result<PushSeries, FormatError> {
+        let finish = |kind: Kind, tables: ProfileTablesBuilder, period| -> Result<PushSeries, FormatError> {
             let naming = kind.naming(event);
             let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
             let tables = tables.finish(&ProfileHeader {
@@ -223,7 +223,7 @@ impl<'a> Profiles<'a> {
         };
         let idle = self.settings.enabled().filter(|kind| !writers.contains_key(kind));
         for kind in idle.take(IDLE_MAX - self.idle.len()) {
-            self.idle.push(finish(kind, TablesBuilder::new(self.limits.bytes_max), 0)?);
+            self.idle.push(finish(kind, ProfileTablesBuilder::new(self.limits.bytes_max), 0)?);
         }
         writers.into_iter().map(|(kind, writer)| finish(kind, writer.tables, writer.period)).collect()
     }

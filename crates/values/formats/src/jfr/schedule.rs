@@ -2,7 +2,7 @@
 //! profile gets.
 
 use crate::jfr::chunk::RawChunk;
-use crate::{RequestParams, YEAR_2001_NS};
+use crate::{IngestQueryParams, YEAR_2001_NS};
 
 /// Maximum number of profiles per kind. If a recording has more chunks, several chunks are combined
 /// into each profile.
@@ -14,7 +14,7 @@ const SHORT_NS: i64 = 60_000_000_000;
 /// Groups consecutive chunks into profiles, and computes the start and duration of each profile.
 #[derive(Debug)]
 pub(crate) struct Schedule<'a> {
-    source: &'a RequestParams,
+    source: &'a IngestQueryParams,
     chunks_per_profile: usize,
     /// The offset to add to each chunk's start time, which moves the recording into the request's time range. `None` if the whole recording
     /// becomes one profile.
@@ -25,7 +25,7 @@ pub(crate) struct Schedule<'a> {
 impl<'a> Schedule<'a> {
     /// Creates the schedule from the chunk headers. It stops at a damaged header, which is reported
     /// later when the chunks are read.
-    pub(crate) fn new(mut recording: &[u8], source: &'a RequestParams) -> Self {
+    pub(crate) fn new(mut recording: &[u8], source: &'a IngestQueryParams) -> Self {
         let chunks = std::iter::from_fn(|| RawChunk::split(&mut recording).ok().flatten());
         let (count, first, end) = chunks
             .map(|chunk| chunk.time_ns())

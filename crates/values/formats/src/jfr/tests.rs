@@ -10,7 +10,7 @@ const MS: i64 = 1_000_000;
 fn series(
     recording: &[u8],
     labels: Option<&[u8]>,
-    source: &RequestParams,
+    source: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<Vec<PushSeries>, FormatError> {
     super::series(recording, labels, source, limits).map(|decoded| decoded.series)
@@ -28,7 +28,7 @@ fn check(recording: &[u8], expected: &[(&str, i64)]) {
     assert_eq!(totals, expected);
 }
 
-fn only(recording: &[u8], source: &RequestParams) -> Summary {
+fn only(recording: &[u8], source: &IngestQueryParams) -> Summary {
     let series = series(recording, None, source, limits()).unwrap();
     assert_eq!(series.len(), 1);
     summary(&series[0])
@@ -74,7 +74,7 @@ fn the_recording_states_its_interval() {
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &[(CPU, 100 * MS)]);
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "0")).bytes(), &[(CPU, 1000 * MS)]);
     // The request's sample rate applies only if the recording has no setting.
-    let at_50_hz = RequestParams { sample_rate: 50, ..source("a") };
+    let at_50_hz = IngestQueryParams { sample_rate: 50, ..source("a") };
     let plain = only(&samples(Chunk::default()).bytes(), &at_50_hz);
     assert_eq!((plain.totals[CPU], plain.period), (2000 * MS, 20 * MS));
     let stated = only(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &at_50_hz);
@@ -249,14 +249,14 @@ fn an_allocation_ends_in_its_class() {
     let classes = ["[J", "[J", "[[Ljava/lang/String;", "shop/Cart"];
     let recording = classes.into_iter().fold(Chunk::default(), allocate).bytes();
     let read = |spy: &str, add_allocated_classes| {
-        let source = RequestParams { spy: spy.to_owned(), ..source("a") };
+        let source = IngestQueryParams { spy: spy.to_owned(), ..source("a") };
         summary(&series(&recording, None, &source, DecodeLimits { add_allocated_classes, ..limits() }).unwrap()[0])
     };
     for named in [read("unknown", false), read("javaspy", true)] {
         assert_eq!((named.samples, named.totals["memory:alloc_sample_bytes:bytes"]), (3, 32));
         for frame in ["new long[]", "new java.lang.String[][]", "new shop.Cart"] {
             assert!(named.texts.contains(&frame.to_owned()), "{frame}");
-            assert!(!flamelake_model::package::is_own_code(frame), "{frame}");
+            assert!(!flamelake_model::package::is_application_code(frame), "{frame}");
         }
     }
     assert_eq!(read("javaspy", false).samples, 1);
@@ -321,8 +321,8 @@ fn equal_stacks_of_many_chunks_are_one() {
 #[test]
 fn a_recording_is_filed_when_it_was_made() {
     const HOUR: i64 = 3600 * 1000 * MS;
-    let now = |now_ns| RequestParams { from_ns: now_ns, until_ns: now_ns, has_time: false, ..source("a") };
-    let time = |source: &RequestParams| {
+    let now = |now_ns| IngestQueryParams { from_ns: now_ns, until_ns: now_ns, has_time: false, ..source("a") };
+    let time = |source: &IngestQueryParams| {
         let body = Chunk::default().samples(1, "STATE_RUNNABLE").bytes().into();
         let Summary { time_ns, duration_ns, .. } =
             summary(&crate::decode(&body, "", None, source, limits()).unwrap().series[0]);
@@ -334,7 +334,7 @@ fn a_recording_is_filed_when_it_was_made() {
     assert_eq!(time(&now(START_NS - 2 * HOUR)), (START_NS - 2 * HOUR, DURATION_NS));
     // If only the end is recent enough, the end is used.
     assert_eq!(time(&now(START_NS + HOUR / 60 * 59 + DURATION_NS / 2)), (START_NS + DURATION_NS, DURATION_NS));
-    let said = RequestParams { from_ns: 7, until_ns: 9, ..source("a") };
+    let said = IngestQueryParams { from_ns: 7, until_ns: 9, ..source("a") };
     assert_eq!(time(&said), (7, 2));
 }
 
@@ -350,7 +350,7 @@ fn each_chunk_of_a_long_recording_has_its_own_time() {
     let recording = [chunk(0), chunk(1), chunk(2)].concat();
     // Summarises each profile as its start in minutes after `origin`, its duration in seconds, and
     // its number of samples.
-    let stored = |source: &RequestParams, origin: i64| -> Vec<[i64; 3]> {
+    let stored = |source: &IngestQueryParams, origin: i64| -> Vec<[i64; 3]> {
         let all = series(&recording, None, source, limits()).unwrap();
         let row =
             |one: Summary| [(one.time_ns - origin) / MINUTE, one.duration_ns / 1000 / MS, one.totals[CPU] / 10 / MS];
@@ -358,12 +358,12 @@ fn each_chunk_of_a_long_recording_has_its_own_time() {
     };
     let from_ns = source("a").from_ns;
     let apart = [[0, 1, 1], [2, 2, 2], [4, 3, 3]];
-    assert_eq!(stored(&RequestParams { has_time: false, ..source("a") }, START_NS), apart);
-    assert_eq!(stored(&RequestParams { until_ns: from_ns + 5 * MINUTE, ..source("a") }, from_ns), apart);
+    assert_eq!(stored(&IngestQueryParams { has_time: false, ..source("a") }, START_NS), apart);
+    assert_eq!(stored(&IngestQueryParams { until_ns: from_ns + 5 * MINUTE, ..source("a") }, from_ns), apart);
     // The recording becomes one profile if its chunks do not fit into the request's range, or if
     // the request gives only a point in time.
-    assert_eq!(stored(&RequestParams { until_ns: from_ns + MINUTE, ..source("a") }, from_ns), [[0, 60, 6]]);
-    assert_eq!(stored(&RequestParams { is_now: true, ..source("a") }, from_ns), [[0, 6, 6]]);
+    assert_eq!(stored(&IngestQueryParams { until_ns: from_ns + MINUTE, ..source("a") }, from_ns), [[0, 60, 6]]);
+    assert_eq!(stored(&IngestQueryParams { is_now: true, ..source("a") }, from_ns), [[0, 6, 6]]);
 }
 
 #[test]
@@ -414,7 +414,7 @@ fn what_is_refused_says_why() {
 fn an_empty_recording_is_an_answer_to_agents_alone() {
     let idle = Chunk::default().setting(EXECUTION, "interval", "0").bytes();
     assert!(series(&idle, None, &source("a"), limits()).unwrap().is_empty());
-    let person = RequestParams { has_time: false, ..source("a") };
+    let person = IngestQueryParams { has_time: false, ..source("a") };
     let error = series(&idle, None, &person, limits()).unwrap_err().to_string();
     assert!(error.starts_with("the recording has no samples"), "{error}");
 }

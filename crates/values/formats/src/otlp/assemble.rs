@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 
-use super::wire::{Dictionary, Export, Profile, RawExport, ResourceProfiles, ScopeProfiles};
+use super::wire::{Dictionary, Export, Profile, ResourceProfiles, ScopeProfiles, UndecodedExportRequest};
 
 /// Builds the request, decoding each profile with `read`, which may add entries to the dictionary.
 pub(super) fn assemble(
-    raw: &RawExport,
+    raw: &UndecodedExportRequest,
     mut dictionary: Dictionary,
     mut read: impl FnMut(&mut Dictionary, Bytes) -> Result<Vec<Profile>, String>,
 ) -> Result<Export, String> {

@@ -3,14 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{is_state, label_name};
-use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
+use flamelake_model::{is_snapshot_type, label_name};
+use flamelake_pprof::{
+    DecodeError, FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags,
+};
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
 use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{Content, DecodedBody, PushSeries, RawProfile};
+use crate::{DecodedBody, ProfileContent, PushSeries, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
 /// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
@@ -68,13 +70,13 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String
                 let kind = ProfileKind::from_profile(tables, profile, &cpu_times)?;
                 let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
                 let is_cumulative =
-                    temporality == Some(CUMULATIVE) && !is_state(&format!("{}:{}", kind.name, kind.sample.0));
+                    temporality == Some(CUMULATIVE) && !is_snapshot_type(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::label_bytes(&more) + service.len())?;
                     let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
-                    take(profile.bytes())?;
-                    let content = Content::Tables(Box::new(profile));
-                    let profiles = vec![RawProfile { content, id: String::new() }];
+                    take(profile.estimated_pprof_bytes())?;
+                    let content = ProfileContent::Tables(Box::new(profile));
+                    let profiles = vec![UnvalidatedProfile { content, id: String::new() }];
                     let series = if samples.is_empty() { &mut decoded.idle } else { &mut decoded.series };
                     series.push(PushSeries { labels: labels(&kind.name, &more, service, is_cumulative), profiles });
                 }
@@ -132,7 +134,7 @@ struct ProfileConverter<'a> {
     tables: &'a Dictionary,
     attributes: &'a Attributes<'a>,
     kind: &'a ProfileKind,
-    out: TablesBuilder,
+    out: ProfileTablesBuilder,
     strings: Vec<u32>,
     functions: Vec<u64>,
     mappings: Vec<u64>,
@@ -146,7 +148,7 @@ impl<'a> ProfileConverter<'a> {
             tables,
             attributes,
             kind,
-            out: TablesBuilder::new(BYTES_MAX),
+            out: ProfileTablesBuilder::new(BYTES_MAX),
             strings: vec![0; tables.string_table.len()],
             functions: vec![0; tables.function_table.len()],
             mappings: vec![0; tables.mapping_table.len()],
@@ -155,7 +157,7 @@ impl<'a> ProfileConverter<'a> {
         }
     }
 
-    fn build(mut self, profile: &Profile, samples: &[&Sample], now_ns: i64) -> Result<Tables, String> {
+    fn build(mut self, profile: &Profile, samples: &[&Sample], now_ns: i64) -> Result<ProfileTables, String> {
         let tables = self.tables;
         for sample in samples {
             let value = self.kind.value(sample);
@@ -166,7 +168,7 @@ impl<'a> ProfileConverter<'a> {
             }
             let known = &self.locations;
             let locations = stack.iter().filter_map(|index| at(known, *index)).copied().filter(|id| *id > 0);
-            self.out.sample(locations, &[value], labels.into_iter()).map_err(text_of)?;
+            self.out.add_sample(locations, &[value], labels.into_iter()).map_err(text_of)?;
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
         let (kind, unit, period) = self.kind.period.clone();
@@ -185,7 +187,7 @@ impl<'a> ProfileConverter<'a> {
         let Some(text) = at(&self.tables.string_table, index) else { return Ok(0) };
         let known = &mut self.strings[index as usize];
         if *known == 0 {
-            *known = self.out.text(text.as_bytes())?;
+            *known = self.out.intern_string(text.as_bytes())?;
         }
         Ok(*known)
     }
@@ -195,7 +197,7 @@ impl<'a> ProfileConverter<'a> {
         let attributes = self.attributes;
         let mut labels = Vec::new();
         let mut add = |key: &str, value: &str| -> Result<(), DecodeError> {
-            labels.push((self.out.text(key.as_bytes())?, self.out.text(value.as_bytes())?));
+            labels.push((self.out.intern_string(key.as_bytes())?, self.out.intern_string(value.as_bytes())?));
             Ok(())
         };
         let is_size = |key: &str, value: &str| key == ALLOCATION && value.bytes().all(|byte| byte.is_ascii_digit());
@@ -235,7 +237,7 @@ impl<'a> ProfileConverter<'a> {
                 lines.push((function, line.line));
             }
         }
-        self.locations[index as usize] = self.out.address(mapping, location.address, lines.into_iter())?;
+        self.locations[index as usize] = self.out.add_location(mapping, location.address, lines.into_iter())?;
         Ok(())
     }
 
@@ -255,7 +257,7 @@ impl<'a> ProfileConverter<'a> {
                 filename: self.text(function.filename_strindex)?,
                 start_line: function.start_line,
             };
-            self.functions[index as usize] = self.out.function(row)?;
+            self.functions[index as usize] = self.out.add_function(row)?;
         }
         Ok(Some(self.functions[index as usize]))
     }
@@ -264,8 +266,9 @@ impl<'a> ProfileConverter<'a> {
     /// stack keeps its depth and the sample still counts.
     fn unknown(&mut self) -> Result<u64, DecodeError> {
         if self.unknown == 0 {
-            let name = self.out.text(UNKNOWN.as_bytes())?;
-            self.unknown = self.out.function(FunctionRow { name, system_name: name, filename: 0, start_line: 0 })?;
+            let name = self.out.intern_string(UNKNOWN.as_bytes())?;
+            self.unknown =
+                self.out.add_function(FunctionRow { name, system_name: name, filename: 0, start_line: 0 })?;
         }
         Ok(self.unknown)
     }
@@ -295,9 +298,9 @@ impl<'a> ProfileConverter<'a> {
             memory_limit: source.memory_limit,
             file_offset: source.file_offset,
             filename: self.text(source.filename_strindex)?,
-            build_id: build_id.map_or(Ok(0), |(_, value)| self.out.text(value.as_bytes()))?,
+            build_id: build_id.map_or(Ok(0), |(_, value)| self.out.intern_string(value.as_bytes()))?,
         };
-        self.mappings[at] = self.out.mapping(row, known)?;
+        self.mappings[at] = self.out.add_mapping(row, known)?;
         Ok(self.mappings[at])
     }
 }

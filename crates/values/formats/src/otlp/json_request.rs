@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer};
 use super::json;
 use super::older::{Dictionary7, Location7, Profile7, Sample7};
 use super::wire::{
-    self, AnyValue, Function, KeyValue, Line, Link, Mapping, RawExport, RawResourceProfiles, RawScopeProfiles,
-    Resource, Scope, Stack, ValueType,
+    self, AnyValue, Function, KeyValue, Line, Link, Mapping, RawResourceProfiles, RawScopeProfiles, Resource, Scope,
+    Stack, UndecodedExportRequest, ValueType,
 };
 
 /// A JSON export request in the layout of any supported OTLP version.
@@ -121,7 +121,7 @@ struct Attribute {
     value: Option<AnyValue>,
 }
 
-impl<'de> Deserialize<'de> for RawExport {
+impl<'de> Deserialize<'de> for UndecodedExportRequest {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         Request::deserialize(from).map(Self::from)
     }
@@ -143,7 +143,7 @@ impl Profile {
     }
 }
 
-impl From<Request> for RawExport {
+impl From<Request> for UndecodedExportRequest {
     fn from(request: Request) -> Self {
         let is_1_7 = request.is_1_7();
         let profile = |profile: Profile| match is_1_7 {

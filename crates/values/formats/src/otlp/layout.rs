@@ -12,7 +12,7 @@
 use bytes::{Buf as _, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
-use super::wire::RawExport;
+use super::wire::UndecodedExportRequest;
 
 /// The field numbering of `profiles/v1development` in a release of opentelemetry-proto.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(super) enum Evidence {
 
 /// Detects a request's layout (the OTLP version of its field numbers). It uses the first profile whose protobuf wire types fit only one
 /// version.
-pub(super) fn evidence(raw: &RawExport) -> Evidence {
+pub(super) fn evidence(raw: &UndecodedExportRequest) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
     let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
     layout.map_or(Evidence::None, Evidence::Certain)

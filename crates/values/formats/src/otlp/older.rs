@@ -14,8 +14,8 @@ use super::assemble::assemble;
 use super::budget::MemoryBudget;
 use super::check::{LOCATIONS_MAX, check};
 use super::wire::{
-    Attribute, Dictionary, Export, Function, KeyValue, Line, Link, Location, Mapping, Profile, RawExport, Sample,
-    Stack, ValueType,
+    Attribute, Dictionary, Export, Function, KeyValue, Line, Link, Location, Mapping, Profile, Sample, Stack,
+    UndecodedExportRequest, ValueType,
 };
 
 /// Maximum number of sample types in one profile.
@@ -52,7 +52,7 @@ pub(super) struct Sample9 {
 }
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.8 or 1.9.
-pub(super) fn v1_9(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+pub(super) fn v1_9(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]))?;
     check(&export, budget)?;
@@ -139,7 +139,7 @@ pub(super) struct Sample7 {
 }
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.7.
-pub(super) fn v1_7(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
+pub(super) fn v1_7(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let mut locations = 0_usize;
     let export =

@@ -2,7 +2,7 @@
 
 mod senders;
 
-use flamelake_pprof::Decoder;
+use flamelake_pprof::ProfileDecoder;
 use flamelake_testkit::fuzz;
 use prost::Message as _;
 
@@ -28,7 +28,7 @@ impl MemoryBudget for Unlimited {
     }
 }
 
-fn batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
+fn batch(raw: &UndecodedExportRequest, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
     decode(raw, is_newest, now_ns, &Unlimited)
 }
 
@@ -91,11 +91,11 @@ fn dictionary() -> Dictionary {
     }
 }
 
-fn raw(dictionary: Vec<u8>, profiles: Vec<Vec<u8>>) -> RawExport {
+fn raw(dictionary: Vec<u8>, profiles: Vec<Vec<u8>>) -> UndecodedExportRequest {
     let resource = Resource { attributes: vec![key_value("service.name", "shop"), key_value("region", "eu")] };
     let scope = RawScopeProfiles { scope: None, profiles: profiles.into_iter().map(Into::into).collect() };
     let resource = RawResourceProfiles { resource: Some(resource), scope_profiles: vec![scope] };
-    RawExport { resource_profiles: vec![resource], dictionary: Some(dictionary.into()), json_layout: 0 }
+    UndecodedExportRequest { resource_profiles: vec![resource], dictionary: Some(dictionary.into()), json_layout: 0 }
 }
 
 fn cpu(samples: Vec<Sample>) -> Profile {
@@ -104,7 +104,7 @@ fn cpu(samples: Vec<Sample>) -> Profile {
     Profile { sample_type, samples, time_unix_nano: 5, duration_nano: 6, period_type, period: 10, ..Profile::default() }
 }
 
-fn newest_raw(samples: Vec<Sample>) -> RawExport {
+fn newest_raw(samples: Vec<Sample>) -> UndecodedExportRequest {
     raw(dictionary().encode_to_vec(), vec![cpu(samples).encode_to_vec()])
 }
 
@@ -112,7 +112,7 @@ fn newest_raw(samples: Vec<Sample>) -> RawExport {
 fn text(batch: &DecodedBody) -> Vec<String> {
     let series = |series: &crate::PushSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
-        Decoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();
+        ProfileDecoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();
         let string = |index: i64| profile.string_table[index as usize].as_str();
         let name = |location: &u64| {
             let location = &profile.location[*location as usize - 1];
@@ -131,7 +131,7 @@ fn text(batch: &DecodedBody) -> Vec<String> {
     batch.series.iter().map(series).collect()
 }
 
-fn converted(raw: &RawExport) -> Vec<String> {
+fn converted(raw: &UndecodedExportRequest) -> Vec<String> {
     text(&batch(raw, false, NOW).unwrap())
 }
 
@@ -184,7 +184,7 @@ fn waiting_is_summed_and_other_types_are_named_by_their_period() {
     assert_eq!((profile.time_nanos, profile.duration_nanos), (NOW, 0));
 }
 
-fn of_1_9() -> RawExport {
+fn of_1_9() -> UndecodedExportRequest {
     let sample = |values: &[i64], link_index| Sample9 {
         stack_index: 1,
         values: values.to_vec(),
@@ -202,7 +202,7 @@ fn of_1_9() -> RawExport {
     raw(dictionary().encode_to_vec(), vec![profile.encode_to_vec()])
 }
 
-fn of_1_7() -> RawExport {
+fn of_1_7() -> UndecodedExportRequest {
     let location =
         |function_index| Location7 { mapping_index: None, address: 16, lines: vec![Line { function_index, line: 3 }] };
     let tables = Dictionary7 {
@@ -261,7 +261,7 @@ fn older_layouts_are_told_apart() {
 /// the values times the period of 10.
 #[test]
 fn small_values_of_1_9_are_no_attributes() {
-    let stored = |raw: &RawExport| converted(raw)[0].rsplit(" | ").next().unwrap().to_owned();
+    let stored = |raw: &UndecodedExportRequest| converted(raw)[0].rsplit(" | ").next().unwrap().to_owned();
     let old = |tables: Dictionary, values: &[i64], attributes: &[i32], link_index, moments| {
         let sample = Sample9 {
             stack_index: 1,
@@ -303,7 +303,7 @@ fn attributes_and_moments_alone_are_1_10() {
 
 #[test]
 fn json_has_the_newest_layout() {
-    let raw: RawExport = serde_json::from_value(serde_json::json!({
+    let raw: UndecodedExportRequest = serde_json::from_value(serde_json::json!({
         "unknown": 1,
         "resourceProfiles": [{
             "resource": { "attributes": [{ "key": "process.executable.name", "value": { "stringValue": "a.out" } },
@@ -335,7 +335,7 @@ fn json_has_the_newest_layout() {
 
 #[test]
 fn json_with_the_names_of_1_7_is_1_7() {
-    let raw: RawExport = serde_json::from_value(serde_json::json!({
+    let raw: UndecodedExportRequest = serde_json::from_value(serde_json::json!({
         "resourceProfiles": [{
             "resource": { "attributes": [{ "key": "service.name", "value": { "stringValue": "shop" } }] },
             "scopeProfiles": [{ "profiles": [{
@@ -384,14 +384,14 @@ fn json_says_its_layout_where_protobuf_cannot() {
 #[test]
 fn what_is_refused_says_why() {
     let sample = || Sample { stack_index: 1, values: vec![1], ..Sample::default() };
-    let refused = |raw: &RawExport| batch(raw, false, NOW).unwrap_err().message;
+    let refused = |raw: &UndecodedExportRequest| batch(raw, false, NOW).unwrap_err().message;
     let with = |change: fn(&mut Sample)| {
         let mut changed = sample();
         change(&mut changed);
         refused(&newest_raw(vec![changed, sample()]))
     };
-    assert!(refused(&RawExport::default()).contains("no resource profiles"));
-    let bare = RawExport { dictionary: None, ..newest_raw(vec![sample()]) };
+    assert!(refused(&UndecodedExportRequest::default()).contains("no resource profiles"));
+    let bare = UndecodedExportRequest { dictionary: None, ..newest_raw(vec![sample()]) };
     assert!(refused(&bare).contains("no dictionary"));
     assert!(with(|sample| sample.stack_index = 2).contains("stack_index 2 is out of range"));
     assert!(with(|sample| sample.link_index = -1).contains("link_index -1 is out of range"));
@@ -433,8 +433,8 @@ fn fuzz_otlp() {
     }];
     let corpus: Vec<Vec<u8>> =
         [newest_raw(samples), of_1_9(), of_1_7()].iter().map(prost::Message::encode_to_vec).collect();
-    fuzz::run("otlp", &corpus, |bytes| {
-        let Ok(raw) = RawExport::decode(bytes) else { return };
+    fuzz::fuzz_with_mutations("otlp", &corpus, |bytes| {
+        let Ok(raw) = UndecodedExportRequest::decode(bytes) else { return };
         if let Ok(batch) = batch(&raw, false, NOW) {
             for series in &batch.series {
                 pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
@@ -451,7 +451,7 @@ fn a_recorded_request_is_taken() {
     else {
         return;
     };
-    let batch = batch(&RawExport::decode(bytes.as_slice()).unwrap(), false, NOW).unwrap();
+    let batch = batch(&UndecodedExportRequest::decode(bytes.as_slice()).unwrap(), false, NOW).unwrap();
     let lines = text(&batch);
     assert!(lines.iter().any(|line| line.contains("__name__=off_cpu,")), "{}", lines[0]);
     assert!(lines.iter().any(|line| line.contains("| cpu:nanoseconds |")), "{}", lines[0]);

@@ -1,5 +1,5 @@
 //! The protobuf messages of the newest OTLP version (opentelemetry-proto 1.10 to 1.12), with only the fields that Flamelake uses.
-//! `RawExport` keeps the parts that differ between versions as undecoded bytes.
+//! `UndecodedExportRequest` keeps the parts that differ between versions as undecoded bytes.
 
 use bytes::Bytes;
 use prost::Message;
@@ -240,14 +240,14 @@ fn temporality<'de, D: serde::Deserializer<'de>>(from: D) -> Result<i32, D::Erro
     Ok(if is_cumulative { CUMULATIVE } else { 0 })
 }
 
-/// The value of [`RawExport::json_layout`] for JSON with the field names of 1.7.
+/// The value of [`UndecodedExportRequest::json_layout`] for JSON with the field names of 1.7.
 pub(super) const JSON_LAYOUT_1_7: u32 = 7;
-/// The value of [`RawExport::json_layout`] for JSON with the field names of 1.8 or later.
+/// The value of [`UndecodedExportRequest::json_layout`] for JSON with the field names of 1.8 or later.
 pub(super) const JSON_LAYOUT_1_10: u32 = 10;
 
 /// An OTLP export request whose profiles and dictionary are still undecoded bytes, because their field numbers depend on the OTLP version.
 #[derive(Clone, PartialEq, Message)]
-pub struct RawExport {
+pub struct UndecodedExportRequest {
     #[prost(message, repeated, tag = "1")]
     pub(crate) resource_profiles: Vec<RawResourceProfiles>,
     #[prost(bytes = "bytes", optional, tag = "2")]

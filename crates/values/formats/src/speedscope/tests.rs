@@ -156,20 +156,24 @@ fn a_thread_that_was_mostly_idle_lasts_as_long_as_the_recording() {
     let quiet = sampled_in("seconds", "[[0]]", "[1]");
     let busy = quiet.replace(r#""endValue":1"#, r#""endValue":4"#).replace("[1]", "[4]");
     let busy = busy.replacen(r#""name":""#, r#""name":"busy "#, 1);
-    let seconds = |source: &RequestParams| {
+    let seconds = |source: &IngestQueryParams| {
         let series = series(file(&format!("{quiet},{busy}")).as_bytes(), source, limits()).unwrap();
         series.iter().map(|one| crate::tests::frames(one)[0].duration_ns / 1_000_000_000).collect::<Vec<_>>()
     };
     let asked = source("s");
-    assert_eq!(seconds(&RequestParams { has_time: false, ..source("s") }), [0, 0], "a sum of samples is no duration");
-    assert_eq!(seconds(&RequestParams { until_ns: asked.from_ns + 15_000_000_000, ..asked }), [15, 15]);
+    assert_eq!(
+        seconds(&IngestQueryParams { has_time: false, ..source("s") }),
+        [0, 0],
+        "a sum of samples is no duration"
+    );
+    assert_eq!(seconds(&IngestQueryParams { until_ns: asked.from_ns + 15_000_000_000, ..asked }), [15, 15]);
 }
 
 #[test]
 fn the_file_says_when_and_how_often() {
     let now = 1_795_359_600.0;
     let profile = sampled_in("seconds", "[[0],[0]]", "[0.002,0.004]");
-    let head = |start: f64, source: &RequestParams| {
+    let head = |start: f64, source: &IngestQueryParams| {
         let profile = profile
             .replace(r#""startValue":0,"endValue":1"#, &format!(r#""startValue":{start},"endValue":{}"#, start + 5.0));
         let series = crate::decode(&file(&profile).into(), "", None, source, limits()).unwrap().series;
@@ -177,7 +181,7 @@ fn the_file_says_when_and_how_often() {
         (frame.time_ns, frame.duration_ns, frame.period)
     };
     let asked = source("s").from_ns;
-    let silent = RequestParams { has_time: false, ..source("s") };
+    let silent = IngestQueryParams { has_time: false, ..source("s") };
     let at = |time_ns| (time_ns, 5_000_000_000, 2_000_000);
     assert_eq!(head(0.0, &silent), at(asked));
     assert_eq!(head(now - 7.0, &silent), at(asked - 7_000_000_000));

@@ -73,7 +73,7 @@ fn what_is_none_is_refused() {
 #[test]
 fn fuzz_stackprof() {
     let corpus = [format!(r#"{{"mode":"wall","interval":5,{FRAMES},{RAW}}}"#), format!(r#"{{"mode":"cpu",{FRAMES}}}"#)];
-    flamelake_testkit::fuzz::run("stackprof", &corpus.map(String::into_bytes), |input| {
+    flamelake_testkit::fuzz::fuzz_with_mutations("stackprof", &corpus.map(String::into_bytes), |input| {
         let _ = series(input, &source("s"), limits());
     });
 }

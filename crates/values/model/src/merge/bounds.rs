@@ -6,7 +6,7 @@
 use crate::StatusError;
 use crate::function_index::FUNCTION_OCCURRENCES_MAX;
 use crate::function_series::FUNCTION_POINTS_MAX;
-use crate::heatmap::{DOTS_MAX, count_dots};
+use crate::heatmap::{HEATMAP_DOTS_MAX, count_dots};
 use crate::query::PartialResult;
 use crate::time_series::{count_exemplars, count_points};
 
@@ -20,7 +20,7 @@ const MEMORY_BYTES_PER_ITEM: u64 = 512;
 
 /// The maximum number of items of each kind in one result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct ResultSizeLimits {
     /// Maximum number of label names, label values or label sets.
     pub labels: usize,
     /// Maximum number of points in time series.
@@ -39,7 +39,7 @@ pub struct Bounds {
     pub tree_bytes: usize,
 }
 
-impl Bounds {
+impl ResultSizeLimits {
     /// Derives the size limits of a result from a memory limit in bytes. The limits for results about functions are fixed, because those
     /// results take at most a few dozen megabytes.
     pub fn for_memory_limit(limit: u64) -> Self {
@@ -47,8 +47,8 @@ impl Bounds {
         Self {
             labels: LABELS_MAX.min(fitting),
             points: POINTS_MAX.min(fitting),
-            exemplars: DOTS_MAX.min(fitting),
-            dots: DOTS_MAX.min(fitting),
+            exemplars: HEATMAP_DOTS_MAX.min(fitting),
+            dots: HEATMAP_DOTS_MAX.min(fitting),
             function_points: FUNCTION_POINTS_MAX,
             function_occurrences: FUNCTION_OCCURRENCES_MAX,
             tree_bytes: usize::try_from(limit / 8).unwrap_or(usize::MAX),

@@ -8,17 +8,17 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
-use crate::function_index::{FunctionIndexQuery, FunctionOccurrence};
-use crate::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery, TotalPoint};
+use crate::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushCoverageQuery, PushSummary};
+use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
+use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalPoint};
 use crate::function_sums::FunctionSums;
-use crate::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
+use crate::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery};
 use crate::query::{
-    ExemplarKind, FunctionPoint, FunctionSeries, FunctionTotals, PartialExemplar, PartialFunctionSeries, PartialPoint,
-    PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries,
+    PartialPoint, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
 };
 use crate::selector::Selector;
-use crate::top_k::Demand;
+use crate::top_k::TopKRequest;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
 
@@ -26,7 +26,7 @@ use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, Timesta
 #[derive(Debug, Default)]
 struct Stacks(BTreeMap<u8, usize>);
 
-impl ProfileSum for Stacks {
+impl PprofAccumulator for Stacks {
     fn add(&mut self, profile: &[u8]) -> Result<(), String> {
         match profile {
             b"damaged" => Err("no stacks".to_owned()),
@@ -71,11 +71,11 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::FunctionSeries(FunctionSeriesQuery {
             selection: selection(),
             filter,
-            functions: FunctionMatch::All,
+            functions: FunctionSelector::All,
             group_by: group_by.clone(),
             step_ms,
         }),
-        PartialQuery::Functions(FunctionIndexQuery {
+        PartialQuery::Functions(FunctionSearchQuery {
             selection: selection(),
             functions: FunctionRegex::containing("").unwrap(),
             limit: 4,
@@ -84,11 +84,11 @@ fn queries() -> Vec<PartialQuery> {
             selection: selection(),
             group_by,
             step_ms,
-            kind: DotKind::Profile,
+            kind: HeatmapDotKind::Profile,
             labels: true,
         }),
         PartialQuery::TimeSpan(selection()),
-        PartialQuery::Coverage(CoverageQuery {
+        PartialQuery::Coverage(PushCoverageQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: Vec::new(),
@@ -99,7 +99,7 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::FunctionSums {
             selection: selection(),
             filter: SampleFilter::default(),
-            functions: FunctionMatch::All,
+            functions: FunctionSelector::All,
         },
     ]
 }
@@ -134,7 +134,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         PartialQuery::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
-            let exemplars = vec![PartialExemplar { timestamp, profile_id, value, labels }];
+            let exemplars = vec![ExemplarCandidate { timestamp, profile_id, value, labels }];
             let point = PartialPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
@@ -152,19 +152,19 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
                 first,
                 last: first,
             };
-            let mut index = FunctionIndex::new(asked.limit);
+            let mut index = FunctionSearchResult::new(asked.limit);
             index.add(&format!("f{name}"), &format!("s{at}"), place);
             PartialResult::Functions(index)
         }
         PartialQuery::Heatmap(_) => {
-            let key = DotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
-            PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![Dot { key, value, labels }] }])
+            let key = HeatmapDotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
+            PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
             let summaries = vec![PushSummary::from_push(timestamp.0, value)];
-            let groups = vec![GroupSums { group, sums: vec![(0, value)] }];
-            let processes = vec![ProcessCoverage { labels, summaries, groups }];
-            PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
+            let groups = vec![GroupSumsByPushSummary { group, sums: vec![(0, value)] }];
+            let processes = vec![ProcessPushCoverage { labels, summaries, groups }];
+            PartialResult::Coverage(PushCoverage { processes, ..PushCoverage::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
             let at = timestamp.to_ns();
@@ -177,10 +177,10 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
 
 fn merged(
     query: &PartialQuery,
-    bounds: Bounds,
+    bounds: ResultSizeLimits,
     parts: impl IntoIterator<Item = PartialAnswer>,
 ) -> Result<PartialAnswer, StatusError> {
-    let mut merger = Merger::<Stacks>::with_bounds(query, bounds);
+    let mut merger = QueryResultMerger::<Stacks>::with_size_limits(query, bounds);
     parts.into_iter().try_for_each(|part| merger.add(part))?;
     merger.finish()
 }
@@ -188,7 +188,7 @@ fn merged(
 /// Shuffles the rows, distributes them over a random hierarchy of sources, and merges the results.
 fn spread(
     query: &PartialQuery,
-    bounds: Bounds,
+    bounds: ResultSizeLimits,
     rows: &mut [PartialAnswer],
     rng: &mut StdRng,
 ) -> Result<PartialAnswer, StatusError> {
@@ -210,11 +210,11 @@ fn spread(
 }
 
 /// Renders the result or error as a client sees it, for comparison.
-fn outcome(bounds: Bounds, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
+fn outcome(bounds: ResultSizeLimits, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
     let PartialAnswer { result, stats } = answer?;
     bounds.check_final(&result)?;
     let result = match &result {
-        PartialResult::Tree(tree) => format!("{:?}", tree.stacks()),
+        PartialResult::Tree(tree) => format!("{:?}", tree.folded_stacks()),
         PartialResult::Functions(index) => format!("{:?} {}", index.functions(), index.more),
         other => format!("{other:?}"),
     };
@@ -229,7 +229,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
         let mut refusals = 0;
         for _ in 0..60 {
             let mut bound = || rng.random_range(1..30);
-            let bounds = Bounds {
+            let bounds = ResultSizeLimits {
                 tree_bytes: usize::MAX,
                 labels: bound() / 2,
                 points: bound() / 2,
@@ -268,7 +268,7 @@ fn points(from: i64, count: i64) -> PartialAnswer {
 #[test]
 fn one_source_holds_as_much_as_two() {
     let query = &queries()[4];
-    let bounds = Bounds { points: 24, ..Bounds::for_memory_limit(u64::MAX) };
+    let bounds = ResultSizeLimits { points: 24, ..ResultSizeLimits::for_memory_limit(u64::MAX) };
     let outcomes = |count: i64| {
         let layouts = [vec![points(0, 2 * count)], vec![points(0, count), points(count, count)]];
         layouts.map(|parts| merged(query, bounds, parts).map(|answer| format!("{:?}", answer.result)))
@@ -284,35 +284,41 @@ fn one_source_holds_as_much_as_two() {
 
 #[test]
 fn with_little_memory_answers_hold_less() {
-    let large = Bounds::for_memory_limit(u64::MAX);
+    let large = ResultSizeLimits::for_memory_limit(u64::MAX);
     assert_eq!((large.labels, large.points, large.exemplars, large.dots), (1_000_000, 5_000_000, 1_000_000, 1_000_000));
     assert_eq!((large.function_points, large.function_occurrences), (2_000_000, 100_000));
-    assert_eq!(Bounds::for_memory_limit(4 << 30), Bounds { tree_bytes: 512 << 20, ..large });
-    let small =
-        Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, tree_bytes: 32 << 20, ..large };
-    assert_eq!(Bounds::for_memory_limit(256 << 20), small);
+    assert_eq!(ResultSizeLimits::for_memory_limit(4 << 30), ResultSizeLimits { tree_bytes: 512 << 20, ..large });
+    let small = ResultSizeLimits {
+        labels: 524_288,
+        points: 524_288,
+        exemplars: 524_288,
+        dots: 524_288,
+        tree_bytes: 32 << 20,
+        ..large
+    };
+    assert_eq!(ResultSizeLimits::for_memory_limit(256 << 20), small);
 }
 
 #[test]
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     let queries = queries();
     let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
-    let error = merged(&queries[2], Bounds::for_memory_limit(u64::MAX), [strings]).unwrap_err();
+    let error = merged(&queries[2], ResultSizeLimits::for_memory_limit(u64::MAX), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
     let profile =
         |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
-    let error =
-        merged(&queries[3], Bounds::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")]).unwrap_err();
+    let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")])
+        .unwrap_err();
     assert_eq!(error, StatusError::internal("internal error: a partial result is not a pprof profile: no stacks"));
 }
 
 #[test]
 fn gaps_are_named_once() {
-    let mut merger = Merger::<Stacks>::new(&queries()[0], u64::MAX);
-    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.exclude(note.to_owned()));
+    let mut merger = QueryResultMerger::<Stacks>::new(&queries()[0], u64::MAX);
+    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.record_excluded_data(note.to_owned()));
     assert_eq!(merger.finish().unwrap().stats.excluded, ["block a", "block b"]);
 }
 
@@ -322,7 +328,7 @@ fn only_few_small_parts_are_quick_to_merge() {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
-    let mut merger = Merger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
+    let mut merger = QueryResultMerger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
     assert!(merger.is_cheap_to_add(&[names(0), names(256)]));
     assert!(!merger.is_cheap_to_add(&[names(0), names(257)]));
     assert!(!merger.is_cheap_to_add(&[1; 5].map(names)));
@@ -341,9 +347,12 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
     let [apart, merged] =
         [apart, merged].map(|tree_set| move || answer(PartialResult::TreeSet(Box::new(tree_set.clone()))));
-    let query =
-        PartialQuery::TreeSet { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
-    let mut merger = Merger::<Stacks>::new(&query, u64::MAX);
+    let query = PartialQuery::TreeSet {
+        selection: selection(),
+        filter: SampleFilter::default(),
+        demand: TopKRequest::default(),
+    };
+    let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_cheap_to_add(&[apart(), apart()]));
     assert!(
         !merger.is_cheap_to_add(&[apart(), merged()])

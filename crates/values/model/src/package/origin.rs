@@ -2,14 +2,14 @@
 //! guessed from names and paths.
 
 use super::{
-    INSTALL_FOLDERS, NO_PACKAGE, Symbol, is_interpreted, known, package_of, script_in, standard_module,
+    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, known, package_of, script_in, standard_module,
     starts_with_digit,
 };
 use crate::java_name::ALLOCATED_CLASS_PREFIX;
 
 /// Where a function's code comes from. The variants are ordered from the runtime to the service's own code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub enum CodeOrigin {
     /// The language's runtime or standard library, the operating system, or a frame that is not a function.
     Runtime,
     /// A widely used library, or an installed package of a scripting language.
@@ -18,9 +18,9 @@ pub enum Origin {
     Own,
 }
 
-impl Symbol<'_> {
+impl FunctionSymbol<'_> {
     /// Guesses whether the function belongs to the runtime, a library or the service's own code.
-    pub fn origin(&self) -> Origin {
+    pub fn origin(&self) -> CodeOrigin {
         let name = self.plain_name();
         let path = self.path();
         if path.starts_with("node:")
@@ -29,7 +29,7 @@ impl Symbol<'_> {
             || name.contains("[c function]")
             || is_runtime_frame(name)
         {
-            return Origin::Runtime;
+            return CodeOrigin::Runtime;
         }
         if let Some(script) = Some(&*path).filter(|path| is_interpreted(path)).or_else(|| script_in(name)) {
             return origin_of_script(script);
@@ -42,7 +42,7 @@ impl Symbol<'_> {
             || ["java", "node", "ruby", "dotnet"].contains(&binary)
             || (binary.contains(".so") && (self.binary.starts_with("/lib") || self.binary.starts_with("/usr/lib")));
         if is_native && (is_system || is_below(known::RUNTIME_FOLDERS)) {
-            return Origin::Runtime;
+            return CodeOrigin::Runtime;
         }
         // Go puts the version into the path of a dependency. If `go.mod` replaces a module with a local folder, the version is only a
         // placeholder. Such a module counts as the service's own code, not as a library.
@@ -50,25 +50,27 @@ impl Symbol<'_> {
         let is_module =
             path.split_once("@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
         match if package == NO_PACKAGE { self.origin_of_c() } else { self.origin_of_package(name, package) } {
-            Origin::Own if package != "main" && (is_module || is_below(known::LIBRARY_FOLDERS)) => Origin::Library,
+            CodeOrigin::Own if package != "main" && (is_module || is_below(known::LIBRARY_FOLDERS)) => {
+                CodeOrigin::Library
+            }
             origin => origin,
         }
     }
 
     /// Guesses the origin of a C function, which has no package. It counts as the service's own code only if its source file or binary
     /// shows that it is part of the program, not of a library.
-    fn origin_of_c(&self) -> Origin {
+    fn origin_of_c(&self) -> CodeOrigin {
         let is_in_program = match self.file.rsplit_once('.') {
             Some((_, extension)) => ["c", "cc", "cpp", "cxx", "h", "hpp", "rs"].contains(&extension),
             None => self.file.is_empty() && !self.binary.is_empty(),
         };
-        if is_in_program && self.name.starts_with(char::is_alphabetic) { Origin::Own } else { Origin::Runtime }
+        if is_in_program && self.name.starts_with(char::is_alphabetic) { CodeOrigin::Own } else { CodeOrigin::Runtime }
     }
 
-    fn origin_of_package(&self, function: &str, package: &str) -> Origin {
+    fn origin_of_package(&self, function: &str, package: &str) -> CodeOrigin {
         let is_bare_method = self.file.is_empty() && self.binary.is_empty() && function.contains("::");
         if is_bare_method && known::JVM_CLASSES.iter().any(|start| function.starts_with(start)) {
-            return Origin::Runtime;
+            return CodeOrigin::Runtime;
         }
         // Recognise the frames that JVM profilers add and that are not Java methods: native functions such as `libjvm.so.JVM_Clone`, and
         // allocated array types such as `byte[]`.
@@ -76,10 +78,10 @@ impl Symbol<'_> {
             || function.split(['/', ' ']).next().is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
             || function.ends_with("[]");
         if is_native || function.contains("<frozen") || function.starts_with(':') || self.file == "<cfunc>" {
-            return Origin::Runtime;
+            return CodeOrigin::Runtime;
         }
         if known::LIBRARIES.iter().any(|library| starts_with_path(package, library)) {
-            return Origin::Library;
+            return CodeOrigin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
         // The service's own packages can start like those of Go's standard library. Examples are the domain `go.acme.com/shop` and the Java
@@ -90,9 +92,9 @@ impl Symbol<'_> {
         if known::RUNTIME_ROOTS.contains(&root) && !is_domain && !is_reversed_domain
             || starts_with_path(package, "com/sun/")
         {
-            return Origin::Runtime;
+            return CodeOrigin::Runtime;
         }
-        Origin::Own
+        CodeOrigin::Own
     }
 }
 
@@ -108,7 +110,7 @@ fn is_runtime_frame(name: &str) -> bool {
     is_classless || is_allocated || ["Node.js", "I2C/C2I adapters"].contains(&name)
 }
 
-fn origin_of_script(path: &str) -> Origin {
+fn origin_of_script(path: &str) -> CodeOrigin {
     let module = path.split(['/', '.']).next().unwrap_or_default();
     let (is_standard, is_library) = match path.rsplit('.').next() {
         Some("py") => {
@@ -122,22 +124,22 @@ fn origin_of_script(path: &str) -> Origin {
         _ => (module == "internal", module == "vendor" || path.contains("/vendor/")),
     };
     if is_library || INSTALL_FOLDERS.iter().any(|folder| path.contains(folder)) {
-        Origin::Library
+        CodeOrigin::Library
     } else if is_standard || standard_module(path).is_some() {
-        Origin::Runtime
+        CodeOrigin::Runtime
     } else {
-        Origin::Own
+        CodeOrigin::Own
     }
 }
 
 /// Guesses the origin of a function of which only the name is known.
-pub fn origin_of(function: &str) -> Origin {
-    Symbol { name: function, ..Symbol::default() }.origin()
+pub fn origin_of(function: &str) -> CodeOrigin {
+    FunctionSymbol { name: function, ..FunctionSymbol::default() }.origin()
 }
 
 /// Whether a function seems to be written by the authors of the service.
-pub fn is_own_code(function: &str) -> bool {
-    origin_of(function) == Origin::Own
+pub fn is_application_code(function: &str) -> bool {
+    origin_of(function) == CodeOrigin::Own
 }
 
 /// Whether a package under `io` or `net` is part of Go's standard library.
@@ -155,13 +157,13 @@ fn starts_with_path(package: &str, start: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn check(origin: Origin, functions: &[&str]) {
+    fn check(origin: CodeOrigin, functions: &[&str]) {
         functions.iter().for_each(|function| assert_eq!(origin_of(function), origin, "{function}"));
     }
 
     #[test]
     fn files_and_binaries_tell_what_names_do_not() {
-        use Origin::{Library, Own, Runtime};
+        use CodeOrigin::{Library, Own, Runtime};
         #[rustfmt::skip]
         let cases = [
             ("work", "core/views.py", "", Own), ("__enter__", "contextlib.py", "", Runtime), ("bind", "werkzeug/routing/map.py", "", Library),
@@ -180,14 +182,14 @@ mod tests {
             ("com/acme/CartKt.total", "", "", Own), ("io/ktor/server/Engine.run", "", "", Library), ("runtime/debug.Stack", "", "", Runtime),
         ];
         for (name, file, binary, origin) in cases {
-            assert_eq!(Symbol { name, file, binary }.origin(), origin, "{name} in {file}");
+            assert_eq!(FunctionSymbol { name, file, binary }.origin(), origin, "{name} in {file}");
         }
     }
 
     #[test]
     fn runtimes_libraries_and_own_code_are_told_apart() {
         #[rustfmt::skip]
-        check(Origin::Runtime, &[
+        check(CodeOrigin::Runtime, &[
             "runtime.mallocgc", "net/http.(*conn).serve", "io.Copy", "crypto/internal/fips140/sha256.block", "type:.eq.main.item",
             "vendor/golang.org/x/net/http2/hpack.(*Decoder).Write", "java/util/HashMap.put", "java.lang.String.matches",
             "com/sun/crypto/provider/AESCrypt.init", "byte[]", "java.lang.Object[]", ".libmLog", "libjvm.so.G1ParScanThreadState::trim",
@@ -196,12 +198,12 @@ mod tests {
             "System.String.Concat", "node:fs:readFile:7", "decode (/usr/lib/python3.11/json/decoder.py:337)",
         ]);
         #[rustfmt::skip]
-        check(Origin::Library, &[
+        check(CodeOrigin::Library, &[
             "github.com/gin-gonic/gin.(*Context).Next", "go.uber.org/zap.(*Logger).Info", "io/netty/channel/nio/NioEventLoop.run",
             "org.springframework.web.servlet.DispatcherServlet.doDispatch", "tokio::runtime::park", "get (site-packages/requests/api.py:7)",
         ]);
         #[rustfmt::skip]
-        check(Origin::Own, &[
+        check(CodeOrigin::Own, &[
             "main.applyDiscounts", "shop/pricing.Apply", "github.com/acme/shop/cart.(*Store).Load", "go.acme.com/shop.Run", "Shop.checkout",
             "com/acme/Waste.sign", "io/acme/Cart.add", "net.acme.Cart.add", "shop::cart::add", "run (app/main.py:7)",
         ]);

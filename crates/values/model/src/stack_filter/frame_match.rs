@@ -2,7 +2,7 @@
 
 use regex_automata::meta::Regex;
 
-use crate::package::{Origin, Symbol};
+use crate::package::{CodeOrigin, FunctionSymbol};
 use crate::selector::compile_search;
 
 const REGEX_BYTES_MAX: usize = 4096;
@@ -11,7 +11,7 @@ const PROGRAM_BYTES_MAX: usize = 256 << 10;
 
 /// A pattern for frames: `name:…`, `package:…`, `file:…`, `origin:…`, or a regular expression.
 #[derive(Clone, Debug)]
-pub struct FrameMatch {
+pub struct FramePattern {
     text: String,
     test: Test,
 }
@@ -22,20 +22,20 @@ enum Test {
     Package(String),
     /// Matches the whole path of the source file, or a suffix that starts after a slash.
     File(String),
-    Origin(Origin),
+    Origin(CodeOrigin),
     /// Matches any part of the function name, the source file or the binary.
     Regex(Regex),
 }
 
-impl PartialEq for FrameMatch {
+impl PartialEq for FramePattern {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
-impl Eq for FrameMatch {}
+impl Eq for FramePattern {}
 
-impl FrameMatch {
+impl FramePattern {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (kind, value) = text.split_once(':').unwrap_or_default();
         let test = match kind.to_ascii_lowercase().as_str() {
@@ -47,11 +47,11 @@ impl FrameMatch {
             // A double colon, as in `file::open`, is part of a Rust or C++ name and does not introduce a kind of pattern.
             _ if value.starts_with(':') => compile(text)?,
             "package" => Test::Package(value.to_owned()),
-            "file" => Test::File(Symbol { file: value, ..Symbol::default() }.path().into_owned()),
+            "file" => Test::File(FunctionSymbol { file: value, ..FunctionSymbol::default() }.path().into_owned()),
             "origin" => Test::Origin(match value.to_ascii_lowercase().as_str() {
-                "runtime" => Origin::Runtime,
-                "library" => Origin::Library,
-                "own" => Origin::Own,
+                "runtime" => CodeOrigin::Runtime,
+                "library" => CodeOrigin::Library,
+                "own" => CodeOrigin::Own,
                 _ => return Err("unknown origin: use origin:runtime, origin:library or origin:own".to_owned()),
             }),
             _ => compile(text)?,
@@ -68,7 +68,7 @@ impl FrameMatch {
     }
 
     /// Whether the pattern matches a function. `origin` says whether the function is the service's own code, library code or runtime code.
-    pub fn matches(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
+    pub fn matches(&self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> bool {
         match &self.test {
             Test::Name(name) => symbol.name == name,
             Test::Package(package) => symbol.package() == *package,
@@ -82,7 +82,7 @@ impl FrameMatch {
 
     /// Like [`matches`](Self::matches), for `prune_from` rules. As in pprof, a regular expression is matched only against the function name
     /// without its argument list.
-    pub fn matches_for_pruning(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
+    pub fn matches_for_pruning(&self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> bool {
         let Test::Regex(regex) = &self.test else { return self.matches(symbol, origin) };
         let name = symbol.name.strip_prefix('.').unwrap_or(symbol.name);
         let is_part_of_name = |at: usize| {

@@ -8,7 +8,7 @@ use crate::function_regex::FunctionRegex;
 
 /// A source line of a function. If `inlined` is set, it instead represents a call that was inlined at that line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position<'a> {
+pub struct FramePosition<'a> {
     /// The name of the function.
     pub function: &'a str,
     /// The function's source file.
@@ -21,9 +21,9 @@ pub struct Position<'a> {
     pub inlined: &'a str,
 }
 
-impl<'a> Position<'a> {
+impl<'a> FramePosition<'a> {
     /// Encodes the position as a frame name. The parts are separated by NUL, which no language allows in a name.
-    pub fn to_name(self) -> String {
+    pub fn to_frame_name(self) -> String {
         let Self { function, file, start_line, line, inlined } = self;
         // Allocate once: a table has a name for every line of a program, and `format!` would reallocate each name several times.
         let mut name = String::with_capacity(function.len() + file.len() + inlined.len() + 16);
@@ -31,8 +31,8 @@ impl<'a> Position<'a> {
         name
     }
 
-    /// Reverses [`to_name`](Self::to_name).
-    pub fn from_name(name: &'a str) -> Option<Self> {
+    /// Reverses [`to_frame_name`](Self::to_frame_name).
+    pub fn from_frame_name(name: &'a str) -> Option<Self> {
         let mut parts = name.rsplitn(5, '\0');
         let inlined = parts.next()?;
         let line = parts.next()?.parse().ok()?;

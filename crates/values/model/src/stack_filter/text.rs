@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::{Action, FOCUS_RULES_MAX, FrameMatch, Granularity, StackFilter};
+use super::{FOCUS_RULES_MAX, FrameGranularity, FramePattern, StackFilter, StackRuleAction};
 use crate::StatusError;
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
@@ -13,25 +13,25 @@ const RULES_MAX: usize = 100;
 /// Maximum number of characters of an invalid term that an error message quotes.
 const QUOTED_MAX: usize = 80;
 
-const ACTIONS: [(&str, Action); 8] = [
-    ("focus", Action::Focus),
-    ("ignore", Action::Ignore),
-    ("hide", Action::Hide),
-    ("show", Action::Show),
-    ("show_from", Action::ShowFrom),
-    ("prune_from", Action::PruneFrom),
-    ("as_own", Action::AsOwn),
-    ("as_library", Action::AsLibrary),
+const ACTIONS: [(&str, StackRuleAction); 8] = [
+    ("focus", StackRuleAction::Focus),
+    ("ignore", StackRuleAction::Ignore),
+    ("hide", StackRuleAction::Hide),
+    ("show", StackRuleAction::Show),
+    ("show_from", StackRuleAction::ShowFrom),
+    ("prune_from", StackRuleAction::PruneFrom),
+    ("as_own", StackRuleAction::AsOwn),
+    ("as_library", StackRuleAction::AsLibrary),
 ];
-const GRANULARITIES: [(&str, Granularity); 4] = [
-    ("function", Granularity::Function),
-    ("package", Granularity::Package),
-    ("file", Granularity::File),
-    ("line", Granularity::Line),
+const GRANULARITIES: [(&str, FrameGranularity); 4] = [
+    ("function", FrameGranularity::Function),
+    ("package", FrameGranularity::Package),
+    ("file", FrameGranularity::File),
+    ("line", FrameGranularity::Line),
 ];
 
 /// Formats one term of a stack filter as `word=value`, and quotes the value if necessary.
-pub fn write_term(word: &str, value: &str) -> String {
+pub fn format_filter_term(word: &str, value: &str) -> String {
     if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
         return format!("{word}=\"{}\"", value.replace('"', "\"\""));
     }
@@ -112,9 +112,9 @@ impl StackFilter {
                 )
             };
             let (_, action) = ACTIONS.iter().find(|(known, _)| is_same_word(word, known)).ok_or_else(unknown)?;
-            self.rules.push((*action, FrameMatch::parse(&value)?));
+            self.rules.push((*action, FramePattern::parse(&value)?));
             if self.rules.len() > RULES_MAX
-                || self.rules.iter().filter(|rule| rule.0 == Action::Focus).count() > FOCUS_RULES_MAX
+                || self.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count() > FOCUS_RULES_MAX
             {
                 return Err(format!(
                     "too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus rules"
@@ -125,9 +125,9 @@ impl StackFilter {
     }
 }
 
-impl Granularity {
+impl FrameGranularity {
     /// Returns the value that selects this granularity in a filter's text form.
-    pub fn word(self) -> &'static str {
+    pub fn keyword(self) -> &'static str {
         GRANULARITIES.iter().find(|(_, known)| *known == self).map_or("line", |(word, _)| word)
     }
 }
@@ -137,11 +137,15 @@ impl fmt::Display for StackFilter {
         let mut terms = Vec::from_iter(self.is_own_only.then(|| "own".to_owned()));
         for (action, frames) in &self.rules {
             terms.extend(
-                ACTIONS.iter().find(|(_, known)| known == action).map(|(word, _)| write_term(word, frames.as_str())),
+                ACTIONS
+                    .iter()
+                    .find(|(_, known)| known == action)
+                    .map(|(word, _)| format_filter_term(word, frames.as_str())),
             );
         }
         terms.extend(
-            (self.granularity != Granularity::Function).then(|| write_term("granularity", self.granularity.word())),
+            (self.granularity != FrameGranularity::Function)
+                .then(|| format_filter_term("granularity", self.granularity.keyword())),
         );
         f.write_str(&terms.join(" "))
     }
@@ -180,7 +184,7 @@ mod tests {
         #[test]
         fn any_name_stays_one_value(name in "[a\"' \n\\\\=ä:]{0,8}") {
             let value = format!("name:{name}");
-            let filter = StackFilter::parse(&format!("{} own", write_term("hide", &value))).unwrap();
+            let filter = StackFilter::parse(&format!("{} own", format_filter_term("hide", &value))).unwrap();
             prop_assert!(filter.is_own_only && filter.rules.len() == 1 && filter.rules[0].1.as_str() == value);
             prop_assert_eq!(StackFilter::parse(&filter.to_string()).unwrap(), filter);
         }

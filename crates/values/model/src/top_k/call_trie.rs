@@ -191,13 +191,13 @@ impl CallTrie {
 
     /// The name id of a node other than the root.
     #[inline]
-    pub fn name_of(&self, node: u32) -> u32 {
+    pub fn name_id_of(&self, node: u32) -> u32 {
         self.node_names.get(node)
     }
 
     /// The text of a name id.
     #[inline]
-    pub fn text(&self, name: u32) -> &str {
+    pub fn name_text(&self, name: u32) -> &str {
         self.names.text(name)
     }
 
@@ -218,11 +218,11 @@ impl CallTrie {
             let mut current = 0;
             let is_recursive = |node: &u32| {
                 while current != self.parent_of(*node) {
-                    depths[self.name_of(current) as usize] -= 1;
+                    depths[self.name_id_of(current) as usize] -= 1;
                     current = self.parent_of(current);
                 }
                 current = *node;
-                let depth = &mut depths[self.name_of(current) as usize];
+                let depth = &mut depths[self.name_id_of(current) as usize];
                 *depth += 1;
                 *depth > 1
             };
@@ -231,7 +231,7 @@ impl CallTrie {
     }
 
     /// Whether the call trie was received from another process.
-    pub fn is_received(&self) -> bool {
+    pub fn is_from_other_process(&self) -> bool {
         self.is_received
     }
 
@@ -246,7 +246,7 @@ impl CallTrie {
             // above `current`.
             let mut shared = node;
             while shared > current {
-                path.push(self.name_of(shared));
+                path.push(self.name_id_of(shared));
                 shared = self.parent_of(shared);
             }
             while current > shared {
@@ -282,7 +282,7 @@ impl CallTrie {
     #[inline]
     pub(super) fn skip(&self, place: Place, steps: u32) -> Place {
         let node = place.node + steps;
-        if steps == 0 { place } else { Place { node, name: self.name_of(node), fork: place.fork } }
+        if steps == 0 { place } else { Place { node, name: self.name_id_of(node), fork: place.fork } }
     }
 
     /// Prefetches into the CPU cache what a walk down from this node reads next. That is the names along its chain of single children, and
@@ -292,7 +292,7 @@ impl CallTrie {
         let heading = self.forks[place.fork as usize];
         // A node that is itself a fork needs no name prefetched. Load the root's name for it instead of skipping the load, because the CPU
         // could not predict that branch.
-        let name = self.name_of(if heading.node == place.node { 0 } else { place.node });
+        let name = self.name_id_of(if heading.node == place.node { 0 } else { place.node });
         // Five entries fit into a cache line, so these offsets prefetch the next three lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
         std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));

@@ -4,7 +4,7 @@
 use foldhash::HashMap;
 
 use super::{SourceTree, TreeSet, TrieId};
-use crate::tree::{ROOT, Tree};
+use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
 /// A placeholder in an id mapping. It marks a node or name that has been queued, but does not have its id in the combined paths yet.
@@ -19,7 +19,7 @@ const KEPT_NODES_MIN: usize = 1 << 20;
 
 /// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
-pub struct CommonPaths {
+pub struct CallPathUnion {
     paths: Tree,
     tries: HashMap<TrieId, TrieNumbers>,
     /// The number of nodes in `tries`.
@@ -34,7 +34,7 @@ struct TrieNumbers {
     names: Vec<u32>,
 }
 
-impl CommonPaths {
+impl CallPathUnion {
     /// Returns the paths as a tree. The values in that tree are meaningless.
     pub fn paths(&self) -> &Tree {
         &self.paths
@@ -47,8 +47,9 @@ impl CommonPaths {
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
     pub fn add_tree_set(&mut self, trees: &TreeSet) -> Vec<(u32, i64)> {
-        let numbers = self.paths.merge_numbered(&trees.merged);
-        let merged = numbers[1..].iter().zip(trees.merged.iter_ids()).map(|(number, (.., value))| (*number, value));
+        let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
+        let merged =
+            numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));
         let mut values: Vec<_> = merged.filter(|(_, value)| *value != 0).collect();
         for tree in &trees.trees {
             if !tree.is_shared() {
@@ -76,7 +77,7 @@ impl TrieNumbers {
         let first = values.len();
         self.nodes.resize(trie.node_count(), UNKNOWN);
         self.names.resize(trie.name_count(), UNKNOWN);
-        self.nodes[0] = ROOT;
+        self.nodes[0] = ROOT_NODE;
         values.extend(tree.values());
         let mut new_nodes = Vec::new();
         for &(mut node, _) in &values[first..] {
@@ -89,7 +90,7 @@ impl TrieNumbers {
             new_nodes[start..].reverse();
         }
         let mut new_names = Vec::new();
-        for name in new_nodes.iter().map(|node| trie.name_of(*node)) {
+        for name in new_nodes.iter().map(|node| trie.name_id_of(*node)) {
             if self.names[name as usize] == UNKNOWN {
                 self.names[name as usize] = LISTED;
                 new_names.push(name);
@@ -97,10 +98,10 @@ impl TrieNumbers {
         }
         // The names are stored in id order, so sorting the ids makes the reads sequential.
         new_names.sort_unstable();
-        new_names.into_iter().for_each(|name| self.names[name as usize] = paths.intern(trie.text(name)));
+        new_names.into_iter().for_each(|name| self.names[name as usize] = paths.intern(trie.name_text(name)));
         for node in new_nodes {
             let parent = self.nodes[trie.parent_of(node) as usize];
-            let name = self.names[trie.name_of(node) as usize];
+            let name = self.names[trie.name_id_of(node) as usize];
             self.nodes[node as usize] = paths.child(parent, name);
         }
         values[first..].iter_mut().for_each(|(node, _)| *node = self.nodes[*node as usize]);

@@ -8,7 +8,7 @@ use super::CallTrie;
 /// Computes the self value and the total of each function, given the self values of some nodes of a call trie. It can be reused for many
 /// lists of values, and holds the result of the last one. The time is proportional to the number of nodes on the paths to those values.
 #[derive(Debug)]
-pub struct FunctionFold<'a> {
+pub struct FunctionSumCalculator<'a> {
     trie: &'a CallTrie,
     /// The self value and the total, by name id.
     sums: Vec<[i64; 2]>,
@@ -17,7 +17,7 @@ pub struct FunctionFold<'a> {
     found: Vec<u32>,
 }
 
-impl<'a> FunctionFold<'a> {
+impl<'a> FunctionSumCalculator<'a> {
     /// Prepares to compute sums per function for values on the nodes of this call trie.
     pub fn new(trie: &'a CallTrie) -> Self {
         let names = trie.name_count();
@@ -26,7 +26,7 @@ impl<'a> FunctionFold<'a> {
 
     /// Computes the sums for `(node, self value)` pairs that are sorted by node, replacing the previous result. A node may occur several
     /// times.
-    pub fn run(&mut self, mut values: &[(u32, i64)]) {
+    pub fn compute_sums(&mut self, mut values: &[(u32, i64)]) {
         let Self { trie, sums, is_found, found } = self;
         for name in found.drain(..) {
             sums[name as usize] = [0; 2];
@@ -44,7 +44,7 @@ impl<'a> FunctionFold<'a> {
             while last(values) == node {
                 total = total.wrapping_add(values.split_off_last().map_or(0, |(_, value)| *value));
             }
-            let own = &mut sums[trie.name_of(node) as usize][0];
+            let own = &mut sums[trie.name_id_of(node) as usize][0];
             *own = own.wrapping_add(total);
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
@@ -54,7 +54,7 @@ impl<'a> FunctionFold<'a> {
             let next = last(values).max(last(&waiting));
             loop {
                 // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.
-                let name = trie.name_of(node) as usize;
+                let name = trie.name_id_of(node) as usize;
                 sums[name][1] = sums[name][1].wrapping_add(total * i64::from(!recursive_calls.contains(node)));
                 if !is_found[name] {
                     is_found[name] = true;
@@ -69,13 +69,13 @@ impl<'a> FunctionFold<'a> {
         }
     }
 
-    /// Lists the name ids of the functions that occurred in the last [computation](Self::run), in no particular order.
-    pub fn found_names(&self) -> &[u32] {
+    /// Lists the name ids of the functions that occurred in the last [computation](Self::compute_sums), in no particular order.
+    pub fn found_name_ids(&self) -> &[u32] {
         &self.found
     }
 
     /// Returns the self value and the total of a name id.
-    pub fn sums_of(&self, name: u32) -> [i64; 2] {
+    pub fn self_and_total_of(&self, name: u32) -> [i64; 2] {
         self.sums[name as usize]
     }
 }

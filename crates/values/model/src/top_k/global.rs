@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{Demand, LocalTopK, SourceTree, TreeSet, single_tree};
+use super::{LocalTopK, SourceTree, TopKRequest, TreeSet, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -33,7 +33,7 @@ pub enum TopKOutcome<const SIDES: usize> {
     /// The heaviest nodes are known exactly.
     Exact(GlobalTopK<SIDES>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
-    NeedsAnotherRound(Demand),
+    NeedsAnotherRound(TopKRequest),
     /// The heaviest nodes cannot be found from truncated trees, so the query must be repeated to fetch the complete trees.
     NeedsWholeTrees,
 }
@@ -55,12 +55,12 @@ impl GlobalTopK<1> {
     }
 
     /// Returns the threshold of the flame graph: the smallest total of any node that is shown.
-    pub fn cut(&self) -> i64 {
+    pub fn smallest_shown_total(&self) -> i64 {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
     /// Lists the shown paths, without values, for sending to other processes. Returns `None` if the list is too large to send.
-    pub fn to_list(&self) -> Option<LocalTopK> {
+    pub fn to_shown_path_list(&self) -> Option<LocalTopK> {
         Some(LocalTopK::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
@@ -82,7 +82,7 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
 
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `demand`. `max_nodes` must not be 0.
     /// `sides` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &Demand) -> TopKOutcome<SIDES> {
+    pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &TopKRequest) -> TopKOutcome<SIDES> {
         let trees = sides.map(TreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]
@@ -211,13 +211,13 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     ///
     /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers the *floor*: the total
     /// above which a server must send every node. The floors of all servers then add up to at most half of the smallest shown total.
-    fn next_demand(&self, before: &Demand, local_lists: i64) -> TopKOutcome<SIDES> {
+    fn next_demand(&self, before: &TopKRequest, local_lists: i64) -> TopKOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
         let listed = LocalTopK::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
             return TopKOutcome::NeedsWholeTrees;
         }
-        TopKOutcome::NeedsAnotherRound(Demand { floor, listed: Some(Arc::new(listed)), ..before.clone() })
+        TopKOutcome::NeedsAnotherRound(TopKRequest { floor, listed: Some(Arc::new(listed)), ..before.clone() })
     }
 }

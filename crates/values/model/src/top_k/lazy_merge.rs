@@ -293,7 +293,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         }
         let id = &mut names[name as usize];
         if *id == NONE {
-            let text = tree.trie().text(name);
+            let text = tree.trie().name_text(name);
             let new = self.names.len() as u32;
             *id = if is_alone { new } else { *self.name_ids.entry(text).or_insert(new) };
             if *id == new {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTrie, KnownTries, SourceTree, TreeSet, WholeTrees};
+use super::{CallTrie, CompleteTreeConditions, QuerierCachedTries, SourceTree, TreeSet};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -20,7 +20,7 @@ const MERGED_NODE_BYTES: usize = 24;
 /// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
 /// additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Demand {
+pub struct TopKRequest {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
     /// All nodes whose total is above this value must be sent.
@@ -28,32 +28,32 @@ pub struct Demand {
     /// Paths whose nodes must be sent unless their total is 0. The values in this list are ignored.
     pub listed: Option<Arc<LocalTopK>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<WholeTrees>,
+    pub whole: Option<CompleteTreeConditions>,
 }
 
-impl Default for Demand {
+impl Default for TopKRequest {
     /// Creates a request for all nodes.
     fn default() -> Self {
         Self { heaviest: usize::MAX, floor: 0, listed: None, whole: None }
     }
 }
 
-impl Demand {
+impl TopKRequest {
     /// Creates the first request that a flame graph query sends to the servers. It asks for twice as many nodes as are shown. If the
     /// servers have similar trees, any omitted node is then too light to be shown, even when summed over all servers.
-    pub fn first(max_nodes: usize) -> Self {
+    pub fn for_first_round(max_nodes: usize) -> Self {
         Self { heaviest: max_nodes.saturating_mul(2), floor: i64::MAX, listed: None, whole: None }
     }
 
     /// Whether all nodes are requested. The querier then merges the trees by function name.
-    pub fn is_all(&self) -> bool {
+    pub fn requests_all_nodes(&self) -> bool {
         self.heaviest == usize::MAX
     }
 
     /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
     /// requested, because a search for the heaviest nodes does not fully merge trees.
     pub(super) fn estimate_merge_bytes(&self, tree: &SourceTree) -> usize {
-        if self.is_all() { tree.len() * MERGED_NODE_BYTES } else { 0 }
+        if self.requests_all_nodes() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
 
     pub(super) fn listed_tree(&self) -> Option<SourceTree> {
@@ -110,7 +110,7 @@ impl LocalTopK {
     }
 
     /// Returns an upper bound for the total of any omitted node, or 0 if no node is omitted.
-    pub fn bound(&self) -> i64 {
+    pub fn omitted_total_max(&self) -> i64 {
         self.bound
     }
 
@@ -152,7 +152,7 @@ impl LocalTopK {
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
-            let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().text(name)));
+            let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().name_text(name)));
             top.nodes.push(LocalTopKNode { parent, name, value, rest: 0 });
         }
         top
@@ -181,7 +181,7 @@ impl LocalTopK {
         let nodes: Vec<_> =
             std::iter::once(LocalTopKNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
-        Self { names: (0..name_count).map(|name| tree.name(name).to_owned()).collect(), nodes, bound: 0 }
+        Self { names: (0..name_count).map(|name| tree.name_text(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
@@ -207,7 +207,7 @@ pub enum PrunedTreeSet {
     Top(LocalTopK),
     /// The complete, unmerged trees, because the querier's request allows them. The second field lists the call tries (the paths without
     /// values) that the querier already has, and that need not be sent.
-    Trees(Vec<SourceTree>, Arc<KnownTries>),
+    Trees(Vec<SourceTree>, Arc<QuerierCachedTries>),
     /// One merged tree with all nodes, because the heaviest nodes could not be found from the root down.
     Whole(Tree),
 }
@@ -215,13 +215,13 @@ pub enum PrunedTreeSet {
 impl TreeSet {
     /// Reduces the trees to the nodes that the querier requested, for sending. All trees in the set must be complete, as they are on
     /// ingesters and store-gateways.
-    pub fn prune(self) -> PrunedTreeSet {
+    pub fn prune_to_requested_nodes(self) -> PrunedTreeSet {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
         debug_assert!(trees[0].iter().all(|tree| tree.bound() == 0));
         let merge_bytes = || trees[0].iter().map(|tree| demand.estimate_merge_bytes(tree)).sum();
         if let Some(whole) = &demand.whole
-            && let Some(trees) = whole.choose(&trees[0], merge_bytes(), demand.is_all())
+            && let Some(trees) = whole.choose(&trees[0], merge_bytes(), demand.requests_all_nodes())
         {
             return PrunedTreeSet::Trees(trees, Arc::clone(&whole.known));
         }
@@ -235,7 +235,7 @@ impl TreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
+fn take(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest) -> Option<LocalTopK> {
     // Send all nodes if the trees are small. Cap what counts as small, because visiting all nodes of larger trees would exceed the limit on
     // the number of merged nodes.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
@@ -250,15 +250,15 @@ fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
     Some(top)
 }
 
-fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
+fn take_all(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest) -> Option<LocalTopK> {
     match &trees[0][..] {
         [tree] => tree.is_ordered().then(|| LocalTopK::whole(tree)),
-        _ => descend(trees, &Demand { listed: None, whole: None, ..*demand }, true),
+        _ => descend(trees, &TopKRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<LocalTopK> {
+fn descend(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest, takes_all: bool) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::name_list::NameList;
-use crate::tree::{Drawable, Label, ROOT, Tree};
+use crate::tree::{Drawable, Label, ROOT_NODE, Tree};
 
 /// The shown nodes with their names. Node 0 is the root. Siblings are stored together after their parent, sorted by name.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ impl<const SIDES: usize> ShownNodes<SIDES> {
 
     /// Returns the paths as a tree without values, in which each node keeps its index.
     pub(super) fn paths(&self) -> Tree {
-        let mut links: Vec<_> = self.nodes.iter().map(|node| (ROOT, node.name)).collect();
+        let mut links: Vec<_> = self.nodes.iter().map(|node| (ROOT_NODE, node.name)).collect();
         for (parent, node) in (0..).zip(&self.nodes) {
             node.children.clone().for_each(|child| links[child as usize].0 = parent);
         }

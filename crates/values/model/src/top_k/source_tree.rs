@@ -9,10 +9,10 @@ use std::sync::{Arc, OnceLock};
 
 use super::call_trie::{Place, Step};
 use super::node_set::NodeSet;
-use super::{CallTrie, FunctionFold};
-use crate::function_series::FunctionMatch;
+use super::{CallTrie, FunctionSumCalculator};
+use crate::function_series::FunctionSelector;
 use crate::function_sums::FunctionSums;
-use crate::tree::{ROOT, Tree};
+use crate::tree::{ROOT_NODE, Tree};
 
 /// A tree counts as sparse if at most one in this many nodes of its call trie has a self value. Most paths of the trie are then probably
 /// unused.
@@ -181,11 +181,11 @@ impl SourceTree {
     /// Returns the bytes of memory that are charged to the query for this tree. They exclude the call trie if its memory is charged to a
     /// cache.
     pub(super) fn own_bytes(&self) -> usize {
-        self.value_bytes() + if self.keeper.is_some() { 0 } else { self.trie.memory_bytes() }
+        self.memory_bytes_without_trie() + if self.keeper.is_some() { 0 } else { self.trie.memory_bytes() }
     }
 
     /// Returns the memory of the tree's values and of its sums per function, excluding the call trie.
-    pub fn value_bytes(&self) -> usize {
+    pub fn memory_bytes_without_trie(&self) -> usize {
         let functions = self.trie.name_count() * size_of::<[i64; 2]>();
         self.leaves.memory_bytes() + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]) + functions
     }
@@ -233,24 +233,24 @@ impl SourceTree {
 
     /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
     /// reuse them.
-    pub fn function_sums(&self, functions: &FunctionMatch) -> FunctionSums {
+    pub fn function_sums(&self, functions: &FunctionSelector) -> FunctionSums {
         let names = self.trie.names();
         let sums_of = |name: u32| self.functions.get_or_init(|| self.fold_functions())[name as usize];
-        if let FunctionMatch::Names(wanted) = functions
+        if let FunctionSelector::Names(wanted) = functions
             && wanted.len() <= names.len() / SEARCHED_SHARE
         {
             let found = wanted.iter().filter_map(|text| Some((text.as_str(), sums_of(names.find(text.as_bytes())?))));
             return FunctionSums::from_sorted(found);
         }
         let all = names.in_order().map(|name| (name, sums_of(name)));
-        let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.text(name), sums));
+        let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.name_text(name), sums));
         FunctionSums::from_sorted(found.filter(|(name, _)| functions.matches(name)))
     }
 
     fn fold_functions(&self) -> SumsByName {
-        let mut fold = FunctionFold::new(&self.trie);
-        fold.run(&Vec::from_iter(self.values()));
-        (0..self.trie.name_count() as u32).map(|name| fold.sums_of(name)).collect()
+        let mut fold = FunctionSumCalculator::new(&self.trie);
+        fold.compute_sums(&Vec::from_iter(self.values()));
+        (0..self.trie.name_count() as u32).map(|name| fold.self_and_total_of(name)).collect()
     }
 
     pub(super) fn root(&self) -> Branch {
@@ -359,32 +359,32 @@ impl SourceTree {
             links.push((parent, name));
             values.extend((value != 0).then_some((id, value)));
         }
-        Self::new(values, links.len(), |node| links[node as usize], |name| self.trie.text(name))
+        Self::new(values, links.len(), |node| links[node as usize], |name| self.trie.name_text(name))
     }
 
     /// Merges this tree into `tree` by function name. This tree must be complete, not truncated to a server's heaviest nodes.
     pub fn merge_into(&self, tree: &mut Tree) {
         let mut names = vec![None; self.trie.name_count()];
-        let mut current = ROOT;
+        let mut current = ROOT_NODE;
         let mut above = Vec::new();
         self.trie.visit(self.values(), |step| match step {
             Step::Enter(name) => {
                 #[cfg(test)]
                 super::tests::count_visit();
-                let name = *names[name as usize].get_or_insert_with(|| tree.intern(self.trie.text(name)));
+                let name = *names[name as usize].get_or_insert_with(|| tree.intern(self.trie.name_text(name)));
                 above.push(current);
                 current = tree.child(current, name);
             }
             Step::Add(value) => tree.add_value(current, value),
-            Step::Leave => current = above.pop().unwrap_or(ROOT),
+            Step::Leave => current = above.pop().unwrap_or(ROOT_NODE),
         });
     }
 }
 
 impl From<&Tree> for SourceTree {
     fn from(tree: &Tree) -> Self {
-        let values = (1..).zip(tree.iter_ids()).map(|(node, (_, _, value))| (node, value));
+        let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (_, _, value))| (node, value));
         let values = values.filter(|(_, value)| *value != 0).collect();
-        Self::new(values, tree.len() + 1, |node| tree.parent_and_name(node), |name| tree.name(name))
+        Self::new(values, tree.len() + 1, |node| tree.parent_and_name(node), |name| tree.name_text(name))
     }
 }

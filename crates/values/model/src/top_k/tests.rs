@@ -11,7 +11,7 @@ pub(super) use self::work::count_visit;
 use super::*;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
-use crate::function_series::FunctionMatch;
+use crate::function_series::FunctionSelector;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "other", ""];
 
@@ -43,7 +43,8 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> SourceTree {
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
-    let trie = CallTrie::from_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
+    let trie =
+        CallTrie::from_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name_text(name));
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
     SourceTree::from_values(Arc::new(trie), halves.collect())
@@ -54,7 +55,7 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
     let mut names = NAMES;
     names.sort_unstable();
     let own = SourceTree::from(source);
-    let name = |id: u32| names.binary_search(&own.trie().text(id)).unwrap() as u32;
+    let name = |id: u32| names.binary_search(&own.trie().name_text(id)).unwrap() as u32;
     let mut parents = vec![0];
     let mut node_names = vec![0];
     let mut values = Vec::new();
@@ -73,7 +74,7 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
 fn top_k_of(source: SourceTree, max_nodes: usize) -> Option<GlobalTopK<1>> {
     let mut tree_set = TreeSet::default();
     tree_set.add(source);
-    match GlobalTopK::find([tree_set], max_nodes, &Demand::first(max_nodes)) {
+    match GlobalTopK::find([tree_set], max_nodes, &TopKRequest::for_first_round(max_nodes)) {
         TopKOutcome::Exact(top_k) => Some(top_k),
         TopKOutcome::NeedsWholeTrees => None,
         TopKOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
@@ -82,22 +83,22 @@ fn top_k_of(source: SourceTree, max_nodes: usize) -> Option<GlobalTopK<1>> {
 
 fn receive(tree: &SourceTree) -> SourceTree {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
-    assert_eq!((trie.id(), trie.is_received()), (tree.trie().id(), true));
+    assert_eq!((trie.id(), trie.is_from_other_process()), (tree.trie().id(), true));
     SourceTree::from_values(Arc::new(trie), tree.values().collect())
 }
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
 /// were sent.
-fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
+fn ask(stacks: &[Stack], links: &[Link], demand: &TopKRequest) -> (TreeSet, usize) {
     let mut all = TreeSet::default();
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(WholeTrees { bytes_max, ..Default::default() })
+            Some(CompleteTreeConditions { bytes_max, ..Default::default() })
         } else {
             None
         };
-        let mut tree_set = TreeSet::new(Demand { whole, ..demand.clone() });
+        let mut tree_set = TreeSet::new(TopKRequest { whole, ..demand.clone() });
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
         // One source is like a head, and the other like a block, whose call trie also has the paths of other queries.
@@ -110,13 +111,14 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
                 all.append(tree_set, usize::MAX);
             }
             Link::Shrunk => {
-                tree_set.shrink();
+                tree_set.merge_complete_trees();
                 all.append(tree_set, usize::MAX);
             }
-            Link::Remote | Link::Whole(_) => match tree_set.prune() {
+            Link::Remote | Link::Whole(_) => match tree_set.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.bound()).unwrap();
+                    let checked =
+                        LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.omitted_total_max()).unwrap();
                     all.add((&checked).into());
                 }
                 PrunedTreeSet::Trees(trees, _) => {
@@ -138,7 +140,7 @@ fn settle<const SIDES: usize>(
     links: &[Link],
     max_nodes: usize,
 ) -> (Option<GlobalTopK<SIDES>>, usize) {
-    let mut demand = Demand::first(max_nodes);
+    let mut demand = TopKRequest::for_first_round(max_nodes);
     for round in 0..8 {
         match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
             TopKOutcome::Exact(top_k) => return (Some(top_k), round),
@@ -193,12 +195,12 @@ proptest! {
         let view = whole.view(Some(max_nodes));
         prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
-        prop_assert_eq!((top_k.node_count(), top_k.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
+        prop_assert_eq!((top_k.node_count(), top_k.total()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
         let sent = settle(|_| [stacks.iter().map(|(path, value, _)| (path.clone(), *value, 0)).collect()], &[Link::Remote], max_nodes);
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((top_k.to_list(), top_k.cut()), (halves.to_list(), halves.cut()));
+        prop_assert_eq!((top_k.to_shown_path_list(), top_k.smallest_shown_total()), (halves.to_shown_path_list(), halves.smallest_shown_total()));
     }
 
     #[test]
@@ -220,21 +222,21 @@ proptest! {
             1 => on_sorted_names(&tree(&stacks)),
             _ => on_shared_trie(&tree(&stacks), false),
         };
-        let sums = source.function_sums(&FunctionMatch::All);
+        let sums = source.function_sums(&FunctionSelector::All);
         prop_assert_eq!(Vec::from_iter(sums.iter()), Vec::from_iter(model));
         let mut doubled = source.clone();
         doubled.multiply(2);
         let expected = sums.iter().map(|(name, sums)| (name, sums.map(|sum| 2 * sum)));
-        prop_assert!(doubled.function_sums(&FunctionMatch::All).iter().eq(expected));
-        prop_assert_eq!(source.function_sums(&FunctionMatch::All), sums);
+        prop_assert!(doubled.function_sums(&FunctionSelector::All).iter().eq(expected));
+        prop_assert_eq!(source.function_sums(&FunctionSelector::All), sums);
     }
 
     #[test]
     fn common_paths_give_each_tree_its_own_stacks(parts in prop::collection::vec((stacks(), links()), 1..4)) {
-        let mut common = CommonPaths::default();
+        let mut common = CallPathUnion::default();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
-            let mut trees = ask(stacks, links, &Demand::default()).0;
+            let mut trees = ask(stacks, links, &TopKRequest::default()).0;
             let mut found = Tree::new();
             for (mut node, value) in common.add_tree_set(&trees) {
                 let mut path = Vec::new();
@@ -245,8 +247,8 @@ proptest! {
                 found.add(path.into_iter().rev(), value);
             }
             prop_assert_eq!(&found, &tree(stacks));
-            prop_assert!(trees.compact(usize::MAX));
-            prop_assert!(trees.tries().count() <= 1);
+            prop_assert!(trees.try_merge_into_single_tree(usize::MAX));
+            prop_assert!(trees.call_tries().count() <= 1);
             prop_assert_eq!(trees.into_tree(), found);
         }
     }
@@ -305,7 +307,7 @@ fn the_values_of_a_source_add_up_by_node_in_any_order() {
     let mut merged = Tree::new();
     SourceTree::from_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
-    assert_eq!(merged.stacks(), sums.into());
+    assert_eq!(merged.folded_stacks(), sums.into());
 }
 
 #[test]
@@ -313,7 +315,7 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
     let sent = |count: usize| {
         let path = |number: usize| (0..7).map(|digit| number / 5_usize.pow(digit) % 5).collect();
         let stacks: Vec<Stack> = (0..count).map(|at| (path(at), (1_000_000_000 / (at + 1)) as i64, at / 7)).collect();
-        ask(&stacks, &[Link::Remote; 3], &Demand::first(50)).1
+        ask(&stacks, &[Link::Remote; 3], &TopKRequest::for_first_round(50)).1
     };
     let few = sent(2000);
     let many = sent(20_000);
@@ -382,8 +384,8 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
     let fill = |tree: &SourceTree, bytes_max: usize| {
-        let mut tree_set = TreeSet::new(Demand::first(10));
-        (0..3).for_each(|_| tree_set.add_within(tree.clone(), bytes_max));
+        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(10));
+        (0..3).for_each(|_| tree_set.add_within_memory_limit(tree.clone(), bytes_max));
         assert!(tree_set.bytes <= bytes_max && tree_set.total() == 15);
         (Vec::from_iter(tree_set.trees.iter().map(SourceTree::len)), tree_set.merged.total())
     };
@@ -393,14 +395,18 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     assert_eq!(fill(&sparse, 2 * detached_bytes), (vec![3; 2], 5));
     assert_eq!(fill(&sparse, 0), (Vec::new(), 15));
     let kept = sparse.clone().with_cache_entry(Arc::new(()));
-    assert_eq!(fill(&kept, 3 * kept.value_bytes()), (vec![sparse.len(); 3], 0), "a cache accounts for its trie");
+    assert_eq!(
+        fill(&kept, 3 * kept.memory_bytes_without_trie()),
+        (vec![sparse.len(); 3], 0),
+        "a cache accounts for its trie"
+    );
 }
 
 #[test]
 fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
     (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
-    let wanted = FunctionMatch::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
+    let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
     let sums = SourceTree::from(&wide).function_sums(&wanted);
     assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
 }
@@ -409,10 +415,10 @@ fn a_few_named_functions_are_found_among_many() {
 fn a_small_part_of_a_large_trie_is_sent_whole() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
-        let mut tree_set = TreeSet::new(Demand::first(max_nodes));
+        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(max_nodes));
         tree_set.add(on_shared_trie(&source, true));
-        let PrunedTreeSet::Top(top) = tree_set.prune() else { panic!("the values are positive") };
-        top.bound()
+        let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
+        top.omitted_total_max()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
 }
@@ -422,10 +428,10 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
     let sent = |light: usize| {
         let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
-        let mut tree_set = TreeSet::new(Demand::first(1));
+        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(1));
         tree_set.add((&source).into());
-        let PrunedTreeSet::Top(top) = tree_set.prune() else { panic!("the values are positive") };
-        (top.nodes().len(), top.bound())
+        let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
+        (top.nodes().len(), top.omitted_total_max())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
 }
@@ -446,26 +452,29 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes = |tree: &SourceTree, demand: Demand, bytes_max: usize, known: KnownTries| {
-        let whole = Some(WholeTrees { bytes_max, known: Arc::new(known) });
-        let mut tree_set = TreeSet::new(Demand { whole, ..demand });
+    let sizes = |tree: &SourceTree, demand: TopKRequest, bytes_max: usize, known: QuerierCachedTries| {
+        let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
+        let mut tree_set = TreeSet::new(TopKRequest { whole, ..demand });
         (0..3).for_each(|_| tree_set.add(tree.clone()));
-        let PrunedTreeSet::Trees(trees, _) = tree_set.prune() else { return None };
+        let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
         Some(Vec::from_iter(trees.iter().map(SourceTree::len)))
     };
-    let unknown = KnownTries::default;
+    let unknown = QuerierCachedTries::default;
     for max_nodes in [1, 1000] {
-        assert_eq!(sizes(&dense, Demand::first(max_nodes), 10_000, unknown()), Some(vec![dense.len(); 3]));
-        assert_eq!(sizes(&dense, Demand::first(max_nodes), 1000, unknown()), None);
+        assert_eq!(
+            sizes(&dense, TopKRequest::for_first_round(max_nodes), 10_000, unknown()),
+            Some(vec![dense.len(); 3])
+        );
+        assert_eq!(sizes(&dense, TopKRequest::for_first_round(max_nodes), 1000, unknown()), None);
     }
-    assert_eq!(sizes(&dense, Demand::default(), 1000, unknown()), Some(vec![16]));
+    assert_eq!(sizes(&dense, TopKRequest::default(), 1000, unknown()), Some(vec![16]));
     assert_eq!(
-        sizes(&sparse, Demand::first(9), 1 << 20, unknown()),
+        sizes(&sparse, TopKRequest::for_first_round(9), 1 << 20, unknown()),
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = KnownTries::from_ids([sparse.trie().id()]);
-    assert_eq!(sizes(&sparse, Demand::first(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
+    let known = QuerierCachedTries::from_ids([sparse.trie().id()]);
+    assert_eq!(sizes(&sparse, TopKRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
 /// Members that run release 0.3.0 must be able to decode a call trie, and must compute the same id for it.

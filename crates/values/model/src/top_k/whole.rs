@@ -34,20 +34,20 @@ impl CallTrie {
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WholeTrees {
+pub struct CompleteTreeConditions {
     /// The maximum bytes of memory for the trees of one response. Call tries that the querier has cached count too, because it must keep
     /// them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
-    pub known: Arc<KnownTries>,
+    pub known: Arc<QuerierCachedTries>,
 }
 
 /// The call tries (tree paths without values) that a querier has cached, so that other servers need not send them again. On the querier,
 /// the set keeps them in memory until the query ends. On the other servers, it holds only their ids.
 #[derive(Default)]
-pub struct KnownTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
+pub struct QuerierCachedTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
-impl KnownTries {
+impl QuerierCachedTries {
     /// Creates the set on the querier, which holds the call tries themselves.
     pub fn from_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
@@ -75,21 +75,21 @@ impl KnownTries {
     }
 }
 
-impl PartialEq for KnownTries {
+impl PartialEq for QuerierCachedTries {
     fn eq(&self, other: &Self) -> bool {
         self.ids().eq(other.ids())
     }
 }
 
-impl Eq for KnownTries {}
+impl Eq for QuerierCachedTries {}
 
-impl std::fmt::Debug for KnownTries {
+impl std::fmt::Debug for QuerierCachedTries {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.ids()).finish()
     }
 }
 
-impl WholeTrees {
+impl CompleteTreeConditions {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     pub(super) fn choose(&self, trees: &[SourceTree], merge_bytes: usize, wants_all: bool) -> Option<Vec<SourceTree>> {

@@ -1,10 +1,10 @@
 //! Lists the bars that a flame graph draws below a node. Each remaining child gets a bar, in name order, and one more bar sums up the
 //! truncated children (docs/compatibility/query.md#limit-on-nodes).
 
-use super::ROOT;
+use super::ROOT_NODE;
 
 /// The name of the node that sums up truncated siblings.
-pub const OTHER: &str = "other";
+pub const TRUNCATED_NODE_NAME: &str = "other";
 
 /// The name of a drawn node together with a small id, so that names can be looked up without hashing. Equal ids have equal texts.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +17,7 @@ impl Label<'_> {
     /// The name and id of the virtual root.
     pub(crate) const ROOT: Self = Self { id: 0, text: "" };
     /// The name and id of the node `other`, which sums up truncated siblings.
-    pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
+    pub(crate) const OTHER: Self = Self { id: 1, text: TRUNCATED_NODE_NAME };
     /// The id of the first real function name. Smaller ids are reserved for the root and for `other`.
     pub(crate) const FIRST_NAME: u32 = 2;
 }
@@ -50,7 +50,7 @@ pub(crate) struct Bar {
 
 impl Bar {
     pub(crate) fn root<'a>(tree: &impl Drawable<'a>) -> Self {
-        Self::from_node(tree, ROOT)
+        Self::from_node(tree, ROOT_NODE)
     }
 
     #[inline]
@@ -60,16 +60,16 @@ impl Bar {
 
     #[inline]
     pub(crate) fn label_id<'a>(self, tree: &impl Drawable<'a>) -> u32 {
-        self.node.map_or(Label::OTHER.id, |node| if node == ROOT { Label::ROOT.id } else { tree.label_id(node) })
+        self.node.map_or(Label::OTHER.id, |node| if node == ROOT_NODE { Label::ROOT.id } else { tree.label_id(node) })
     }
 
     pub(crate) fn text<'a>(self, tree: &impl Drawable<'a>) -> &'a str {
-        self.node.map_or(OTHER, |node| if node == ROOT { Label::ROOT.text } else { tree.text(node) })
+        self.node.map_or(TRUNCATED_NODE_NAME, |node| if node == ROOT_NODE { Label::ROOT.text } else { tree.text(node) })
     }
 
     #[inline]
     pub(crate) fn bytes<'a>(self, tree: &impl Drawable<'a>) -> &'a [u8] {
-        self.node.map_or(OTHER.as_bytes(), |node| if node == ROOT { &[] } else { tree.bytes(node) })
+        self.node.map_or(TRUNCATED_NODE_NAME.as_bytes(), |node| if node == ROOT_NODE { &[] } else { tree.bytes(node) })
     }
 
     /// Calls `draw` for the bars below this one, from left to right. If the program has a real function named `other`, its bar comes last
@@ -82,7 +82,7 @@ impl Bar {
         for child in tree.children(parent) {
             let bar = Self::from_node(tree, child);
             cut = cut.wrapping_sub(bar.total);
-            if tree.bytes(child) == OTHER.as_bytes() { other = bar } else { draw(bar) }
+            if tree.bytes(child) == TRUNCATED_NODE_NAME.as_bytes() { other = bar } else { draw(bar) }
         }
         if other.node.is_some() || cut != 0 {
             draw(Self { value: other.value.wrapping_add(cut), total: other.total.wrapping_add(cut), ..other });

@@ -2,7 +2,7 @@
 //! self values only.
 
 use super::reader::Reader;
-use super::{OTHER, ROOT, Tree, TreeDecodeError, TreeView};
+use super::{ROOT_NODE, TRUNCATED_NODE_NAME, Tree, TreeDecodeError, TreeView};
 use crate::varint::put_varint;
 
 impl TreeView<'_> {
@@ -29,8 +29,8 @@ impl TreeView<'_> {
         let children = self.child_indexes(at);
         let base = stack.len();
         stack.extend(children.clone());
-        if children.clone().next_back().is_some_and(|last| self.nodes()[last].name == OTHER) {
-            let place = self.nodes()[children].partition_point(|node| node.name < OTHER);
+        if children.clone().next_back().is_some_and(|last| self.nodes()[last].name == TRUNCATED_NODE_NAME) {
+            let place = self.nodes()[children].partition_point(|node| node.name < TRUNCATED_NODE_NAME);
             // Move `other` from the end to its sorted position.
             stack[base + place..].rotate_right(1);
         }
@@ -47,7 +47,7 @@ impl Tree {
         let mut reader = Reader::new(bytes);
         let (_, _, children) = node(&mut reader)?;
         // The ancestors of the next node, each with its number of unread children.
-        let mut path = vec![(ROOT, children)];
+        let mut path = vec![(ROOT_NODE, children)];
         while let Some((parent, missing)) = path.last_mut() {
             if *missing == 0 {
                 path.pop();

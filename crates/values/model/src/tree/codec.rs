@@ -10,7 +10,7 @@
 //! child, 1 = its sibling. Subtrees whose values are all 0 are omitted. Compression is left to the transport.
 
 use super::reader::Reader;
-use super::{ROOT, Tree, TreeDecodeError};
+use super::{ROOT_NODE, Tree, TreeDecodeError};
 use crate::varint::{put_varint, unzigzag, zigzag};
 
 /// The format version, written as the first byte.
@@ -68,7 +68,7 @@ impl Tree {
             names.push(reader.text()?);
         }
         let mut nodes = Vec::with_capacity(reader.clone().count(3)?);
-        let mut path = vec![ROOT];
+        let mut path = vec![ROOT_NODE];
         for _ in 0..reader.count(3)? {
             let up = reader.varint()?;
             let depth = usize::try_from(up).ok().and_then(|up| path.len().checked_sub(up)).filter(|depth| *depth > 0);
@@ -82,7 +82,7 @@ impl Tree {
         if reader.remaining() > 0 {
             return Err(reader.error("unexpected bytes after the end of the tree"));
         }
-        self.merge_named(nodes.into_iter(), |name| names[name as usize]);
+        self.merge_nodes_with_name_ids(nodes.into_iter(), |name| names[name as usize]);
         Ok(())
     }
 
@@ -97,7 +97,7 @@ impl Tree {
             next[at] = *head;
             *head = at as u32;
         }
-        let mut path = vec![first[ROOT as usize]];
+        let mut path = vec![first[ROOT_NODE as usize]];
         while let Some(node) = path.last_mut() {
             let at = *node as usize;
             if *node == NONE {

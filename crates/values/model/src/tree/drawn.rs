@@ -2,7 +2,7 @@
 //!
 //! A million nodes may be truncated to eight thousand, so sorting and string comparisons are done only on the nodes that remain.
 
-use super::{ROOT, Tree};
+use super::{ROOT_NODE, Tree};
 
 const NOT_DRAWN: u32 = u32::MAX;
 
@@ -22,8 +22,8 @@ impl DrawnNodes {
     /// Selects the nodes for which `keep` is true, both for the node and for all its ancestors.
     pub(crate) fn new(tree: &Tree, keep: impl Fn(usize) -> bool) -> Self {
         let mut slots = vec![NOT_DRAWN; tree.nodes.len()];
-        slots[ROOT as usize] = 0;
-        let mut nodes = vec![ROOT];
+        slots[ROOT_NODE as usize] = 0;
+        let mut nodes = vec![ROOT_NODE];
         for (at, node) in tree.nodes.iter().enumerate().skip(1) {
             if slots[node.parent as usize] != NOT_DRAWN && keep(at) {
                 slots[at] = nodes.len() as u32;
@@ -69,7 +69,7 @@ impl DrawnNodes {
     /// drawn children.
     pub(crate) fn cuts(&self, value: impl Fn(usize) -> i64, totals: &[i64]) -> Vec<i64> {
         let mut cuts = vec![0_i64; self.len()];
-        for node in std::iter::once(ROOT).chain(self.runs.iter().copied()) {
+        for node in std::iter::once(ROOT_NODE).chain(self.runs.iter().copied()) {
             let below = totals[node as usize].wrapping_sub(value(node as usize));
             cuts[self.slot(node)] =
                 self.children(node).iter().fold(below, |rest, child| rest.wrapping_sub(totals[*child as usize]));

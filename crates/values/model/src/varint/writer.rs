@@ -44,7 +44,7 @@ impl VarintWriter<'_> {
 
     /// Like [`put`](Self::put), but faster for numbers of unpredictable size, because it has no branches for varints of up to eight bytes.
     #[inline(always)]
-    pub fn put_irregular(&mut self, value: u64) {
+    pub fn put_branchless(&mut self, value: u64) {
         if value >= 1 << 56 || self.len > FULL_BYTES {
             return self.put(value);
         }
@@ -59,10 +59,10 @@ impl VarintWriter<'_> {
         self.len += last as usize + 1;
     }
 
-    /// Like [`put_irregular`](Self::put_irregular), for a signed number.
+    /// Like [`put_branchless`](Self::put_branchless), for a signed number.
     #[inline(always)]
-    pub fn put_signed_irregular(&mut self, value: i64) {
-        self.put_irregular(zigzag(value));
+    pub fn put_signed_branchless(&mut self, value: i64) {
+        self.put_branchless(zigzag(value));
     }
 
     #[inline(always)]
@@ -95,7 +95,7 @@ mod tests {
             let values = values.iter().map(|(value, shift)| value >> shift).chain(edges);
             let mut irregular = Vec::new();
             let mut plain = Vec::new();
-            VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_irregular(value)));
+            VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_branchless(value)));
             VarintWriter::append(&mut plain, |out| values.for_each(|value| out.put_signed(value)));
             prop_assert_eq!(irregular, plain);
         }

@@ -30,7 +30,7 @@ fn fuzz_selector() {
         "{a=~\"(?i)x{2,3}\\\\pL[[:alpha:]\\\\d-]+\\\\Q.\\\\E\",}",
     ]);
     let sets = label_sets();
-    fuzz::run("selector", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("selector", &corpus, |bytes| {
         let Ok(selector) = Selector::parse(&String::from_utf8_lossy(bytes)) else { return };
         let written = selector.to_string();
         let again = Selector::parse(&written).unwrap_or_else(|error| panic!("{written}: {error}"));
@@ -39,7 +39,7 @@ fn fuzz_selector() {
             assert_eq!(again.matches(labels), selector.matches(labels), "{written}");
             let service = labels.value_or_empty("service_name");
             // If a series matches, its partition must not be skipped.
-            assert!(!selector.matches(labels) || selector.admits("service_name", service), "{written}");
+            assert!(!selector.matches(labels) || selector.may_match_label("service_name", service), "{written}");
         }
     });
 }
@@ -54,7 +54,7 @@ fn fuzz_regex() {
         "(a{1,9}){0,9}.*\\bx\\B^$",
         "((((((((((a))))))))))",
     ]);
-    fuzz::run("regex", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("regex", &corpus, |bytes| {
         let text = String::from_utf8_lossy(bytes);
         let Ok(matches) = Matcher::new("a", MatchOp::Matches, &text) else { return };
         let not = Matcher::new("a", MatchOp::MatchesNot, &text).expect("the same pattern");
@@ -94,7 +94,7 @@ fn use_tree(tree: &Tree) {
 fn fuzz_tree() {
     let corpus: Vec<Vec<u8>> = trees().iter().map(Tree::encode).collect();
     let before = trees()[1].clone();
-    fuzz::run("tree", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("tree", &corpus, |bytes| {
         let mut merged = before.clone();
         let done = merged.merge_encoded(bytes);
         let Ok(tree) = Tree::decode(bytes) else {
@@ -113,7 +113,7 @@ fn fuzz_tree() {
 #[test]
 fn fuzz_tree_bytes() {
     let corpus: Vec<Vec<u8>> = trees().iter().map(|tree| tree.view(None).to_bytes()).collect();
-    fuzz::run("tree bytes", &corpus, |bytes| {
+    fuzz::fuzz_with_mutations("tree bytes", &corpus, |bytes| {
         let Ok(tree) = Tree::from_bytes(bytes) else { return };
         assert_eq!(Tree::decode(&tree.encode()).as_ref(), Ok(&tree));
         use_tree(&tree);

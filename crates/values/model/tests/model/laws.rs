@@ -91,7 +91,7 @@ proptest! {
         // Use one name id per node and widely spaced node ids, because neither has to be dense.
         let far = |id: u32| id * 30_000_000;
         let numbered = nodes.iter().zip(1..).map(|((parent, _, value), id)| (far(id), far(*parent), id - 1, *value));
-        by_number.merge_named(numbered, |name| nodes[name as usize].1);
+        by_number.merge_nodes_with_name_ids(numbered, |name| nodes[name as usize].1);
         prop_assert_eq!(&by_number, &tree);
     }
 

@@ -1,7 +1,7 @@
 //! The binary encoding of a profile frame (one normalised profile of one service), as sent to ingesters and stored in the write-ahead log.
 //! This layer adds no compression and no checksum.
 //!
-//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`Frame`]. Numbers
+//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`]. Numbers
 //! are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
 //!
 //! A count precedes its items. The reader accepts it only if the remaining bytes could hold that many items, so a forged count cannot cause
@@ -11,14 +11,14 @@ use flamelake_model::varint::unzigzag;
 use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 
 use super::deltas;
-use super::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
-use crate::reader::Reader;
+use super::{Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringTable, ValueType};
+use crate::reader::ProtobufReader;
 
 pub(super) const VERSION: u8 = 1;
 
 /// Why bytes could not be decoded as a profile frame, the form in which a profile is sent to an ingester.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FrameError {
+pub enum ProfileFrameError {
     /// The bytes were written by a newer release, or are not a profile frame at all.
     #[error(
         "profile frame has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
@@ -33,7 +33,7 @@ pub enum FrameError {
     Damaged(&'static str),
 }
 
-impl HasErrorCode for FrameError {
+impl HasErrorCode for ProfileFrameError {
     fn code(&self) -> ErrorCode {
         ErrorCode::DataLoss
     }
@@ -41,7 +41,7 @@ impl HasErrorCode for FrameError {
 
 /// The leading fields of an encoded profile frame, which can be read without decoding its samples and symbols.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FrameHeader<'a> {
+pub struct ProfileFrameHeader<'a> {
     /// Id of the profile.
     pub id: ProfileId,
     /// The service name, by which stored data is partitioned.
@@ -50,29 +50,33 @@ pub struct FrameHeader<'a> {
     pub time_ns: i64,
 }
 
-impl Frame {
+impl ProfileFrame {
     /// Decodes a profile frame that [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are
     /// distinct.
     ///
     /// # Errors
     /// If the format version is unknown or the bytes are damaged.
-    pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, ProfileFrameError> {
         let mut input = Input::new(bytes);
         let frame = Self::decode_all(&mut input).map_err(|what| input.error(what))?;
-        if input.reader.is_empty() { Ok(frame) } else { Err(FrameError::Damaged("unexpected bytes follow its end")) }
+        if input.reader.is_empty() {
+            Ok(frame)
+        } else {
+            Err(ProfileFrameError::Damaged("unexpected bytes follow its end"))
+        }
     }
 
     /// Reads only the header.
     ///
     /// # Errors
     /// If the version is unknown or the header is damaged.
-    pub fn peek_header(bytes: &[u8]) -> Result<FrameHeader<'_>, FrameError> {
+    pub fn peek_header(bytes: &[u8]) -> Result<ProfileFrameHeader<'_>, ProfileFrameError> {
         let mut input = Input::new(bytes);
         input.header().map_err(|what| input.error(what))
     }
 
     fn decode_all(input: &mut Input<'_>) -> Result<Self, Fault> {
-        let FrameHeader { id, service_name: header_service, time_ns } = input.header()?;
+        let ProfileFrameHeader { id, service_name: header_service, time_ns } = input.header()?;
         let duration_ns = input.signed()?;
         let period = input.signed()?;
         let strings = decode_strings(input)?;
@@ -123,7 +127,7 @@ impl Frame {
             let samples_start = end;
             let samples = u32::try_from(input.number()?).map_err(|_| SAMPLES)?;
             end = end.checked_add(samples).ok_or(SAMPLES)?;
-            Ok(Group { labels, samples_start, samples_end: end })
+            Ok(SampleGroup { labels, samples_start, samples_end: end })
         })?;
         Ok(())
     }
@@ -259,20 +263,20 @@ fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, V
 
 /// A reader that records an unknown version byte, so that the error can report it.
 struct Input<'a> {
-    reader: Reader<'a>,
+    reader: ProtobufReader<'a>,
     unknown_version: Option<u8>,
 }
 
 impl<'a> Input<'a> {
     fn new(bytes: &'a [u8]) -> Self {
-        Self { reader: Reader::new(bytes), unknown_version: None }
+        Self { reader: ProtobufReader::new(bytes), unknown_version: None }
     }
 
-    fn error(&self, what: Fault) -> FrameError {
-        self.unknown_version.map_or(FrameError::Damaged(what), |found| FrameError::Version { found })
+    fn error(&self, what: Fault) -> ProfileFrameError {
+        self.unknown_version.map_or(ProfileFrameError::Damaged(what), |found| ProfileFrameError::Version { found })
     }
 
-    fn header(&mut self) -> Result<FrameHeader<'a>, Fault> {
+    fn header(&mut self) -> Result<ProfileFrameHeader<'a>, Fault> {
         let version = self.byte()?;
         if version != VERSION {
             self.unknown_version = Some(version);
@@ -280,7 +284,7 @@ impl<'a> Input<'a> {
         }
         let id = ProfileId(self.array()?);
         let service_name = std::str::from_utf8(self.reader.bytes()?).map_err(|_| "the service name is not UTF-8")?;
-        Ok(FrameHeader { id, service_name, time_ns: self.signed()? })
+        Ok(ProfileFrameHeader { id, service_name, time_ns: self.signed()? })
     }
 
     fn byte(&mut self) -> Result<u8, Fault> {

@@ -7,11 +7,11 @@ use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u16x8};
 use flamelake_model::varint::{VarintWriter, unzigzag};
 
-use crate::reader::{Fault, Reader};
+use crate::reader::{ProtobufErrorMessage, ProtobufReader};
 
 /// Number of items that are written in one batch.
 const RUN: usize = 64;
-const OUT_OF_RANGE: Fault = "a stack refers to a location that does not exist";
+const OUT_OF_RANGE: ProtobufErrorMessage = "a stack refers to a location that does not exist";
 
 /// Appends the items to `out`, each as a zigzag-encoded delta from the previous one.
 pub(super) fn write(level: Level, out: &mut Vec<u8>, items: &[u32]) {
@@ -65,7 +65,11 @@ fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32
 }
 
 /// Reads `count` items and checks that each is below `len`.
-pub(super) fn read(reader: &mut Reader<'_>, count: usize, len: usize) -> Result<Vec<u32>, Fault> {
+pub(super) fn read(
+    reader: &mut ProtobufReader<'_>,
+    count: usize,
+    len: usize,
+) -> Result<Vec<u32>, ProtobufErrorMessage> {
     // Each item takes at least one byte, so a forged count cannot cause a large allocation.
     let mut items = Vec::with_capacity(count.min(reader.rest.len()));
     let mut last = 0i64;
@@ -111,12 +115,12 @@ mod tests {
                 write(level, &mut in_runs, &items);
                 prop_assert_eq!(&in_runs, &bytes);
             }
-            let mut reader = Reader::new(&bytes);
+            let mut reader = ProtobufReader::new(&bytes);
             prop_assert_eq!(read(&mut reader, items.len(), u32::MAX as usize), Ok(items.clone()));
             prop_assert!(reader.is_empty());
             if let Some(most) = items.iter().max() {
-                prop_assert_eq!(read(&mut Reader::new(&bytes), items.len(), *most as usize), Err(OUT_OF_RANGE));
-                prop_assert!(read(&mut Reader::new(&bytes[..bytes.len() - 1]), items.len(), u32::MAX as usize).is_err());
+                prop_assert_eq!(read(&mut ProtobufReader::new(&bytes), items.len(), *most as usize), Err(OUT_OF_RANGE));
+                prop_assert!(read(&mut ProtobufReader::new(&bytes[..bytes.len() - 1]), items.len(), u32::MAX as usize).is_err());
             }
         }
     }

@@ -4,9 +4,9 @@ use fearless_simd::Level;
 use flamelake_model::varint::VarintWriter;
 
 use super::codec::VERSION;
-use super::{Frame, Function, Mapping, ValueType, deltas};
+use super::{Function, Mapping, ProfileFrame, ValueType, deltas};
 
-impl Frame {
+impl ProfileFrame {
     /// Appends the binary encoding of this profile frame to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(self.bytes_estimate());
@@ -66,13 +66,13 @@ impl Frame {
         let mut line = 0i64;
         for location in &self.locations {
             out.put(location.mapping.into());
-            out.put_signed_irregular(location.address.wrapping_sub(address) as i64);
+            out.put_signed_branchless(location.address.wrapping_sub(address) as i64);
             address = location.address;
             let lines = self.location_lines(location);
             out.put((lines.len() as u64) << 1 | u64::from(location.is_folded));
             for at in lines {
-                out.put_signed_irregular(i64::from(at.function) - function);
-                out.put_signed_irregular(at.line.wrapping_sub(line));
+                out.put_signed_branchless(i64::from(at.function) - function);
+                out.put_signed_branchless(at.line.wrapping_sub(line));
                 function = at.function.into();
                 line = at.line;
             }
@@ -162,8 +162,8 @@ fn encode_functions(functions: &[Function], out: &mut VarintWriter<'_>) {
         out.put_signed(i64::from(function.name) - name);
         name = function.name.into();
         out.put_signed(i64::from(function.system_name) - name);
-        out.put_signed_irregular(i64::from(function.filename) - filename);
+        out.put_signed_branchless(i64::from(function.filename) - filename);
         filename = function.filename.into();
-        out.put_signed_irregular(function.start_line);
+        out.put_signed_branchless(function.start_line);
     }
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::id_map::ABSENT;
 use crate::list_interner::ListInterner;
-use crate::scan::{RawProfile, RawSample};
+use crate::scan::{RawSample, ScannedProfile};
 use crate::texts::StringBuffers;
 
 /// The number of outermost locations by which stacks are grouped. Stacks that agree in these locations are completed in the same way.
@@ -23,13 +23,13 @@ const LINKS_MAX: usize = 56;
 const HEAP_TYPES: [&[u8]; 4] = [b"alloc_objects", b"alloc_space", b"inuse_objects", b"inuse_space"];
 
 /// Completes the truncated stacks of a Go heap or CPU profile. Other profiles are left unchanged.
-pub(crate) fn repair(profile: &mut RawProfile, texts: StringBuffers<'_>) {
+pub(crate) fn repair(profile: &mut ScannedProfile, texts: StringBuffers<'_>) {
     if is_candidate(profile, texts) {
         Windows::new(profile).into_missing().append_to(profile);
     }
 }
 
-fn is_candidate(profile: &RawProfile, texts: StringBuffers<'_>) -> bool {
+fn is_candidate(profile: &ScannedProfile, texts: StringBuffers<'_>) -> bool {
     let deepest = profile.samples.iter().map(|sample| sample.locations().len()).max().unwrap_or(0);
     let has = |wanted: &[&[u8]]| {
         let kinds = profile.sample_types.iter().filter_map(|t| profile.strings.get(usize::try_from(t.kind).ok()?));
@@ -62,7 +62,7 @@ struct Windows<'a> {
 }
 
 impl<'a> Windows<'a> {
-    fn new(profile: &'a RawProfile) -> Self {
+    fn new(profile: &'a ScannedProfile) -> Self {
         let mut windows: Vec<&Window> = Vec::with_capacity(profile.samples.len());
         let mut known = ListInterner::new(profile.samples.len());
         let group_of = |sample: &RawSample| {
@@ -148,7 +148,7 @@ struct MissingRoots {
 }
 
 impl MissingRoots {
-    fn append_to(&self, profile: &mut RawProfile) {
+    fn append_to(&self, profile: &mut ScannedProfile) {
         for (sample, group) in profile.samples.iter_mut().zip(&self.of_sample) {
             let Some(missing) = self.of_group.get(*group as usize).filter(|missing| !missing.is_empty()) else {
                 continue;
@@ -171,8 +171,8 @@ mod tests {
 
     use super::*;
 
-    fn profile_of(stacks: &[Vec<u32>]) -> RawProfile {
-        let mut profile = RawProfile::default();
+    fn profile_of(stacks: &[Vec<u32>]) -> ScannedProfile {
+        let mut profile = ScannedProfile::default();
         for stack in stacks {
             let start = profile.stack_locations.len() as u32;
             profile.stack_locations.extend(stack);
@@ -182,7 +182,7 @@ mod tests {
         profile
     }
 
-    fn stacks_of(profile: &RawProfile) -> Vec<Vec<u32>> {
+    fn stacks_of(profile: &ScannedProfile) -> Vec<Vec<u32>> {
         profile.samples.iter().map(|sample| profile.stack_locations[sample.locations()].to_vec()).collect()
     }
 

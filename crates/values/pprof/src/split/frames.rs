@@ -7,15 +7,15 @@ use flamelake_model::{ProfileId, label_name};
 use hashbrown::HashMap;
 
 use super::rebase::Rebase;
-use super::{SERVER_LABELS, Split};
+use super::{SERVER_LABELS, SamplesByLabels};
 use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
-    Frame, Function, Group, Line, Location, Mapping, StringRef, StringTable, UncheckedStrings, ValueType,
+    Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringRef, StringTable, UncheckedStrings, ValueType,
 };
 use crate::id_map::ABSENT;
 use crate::normalise::{NormalisedSamples, StubLocation, add_values};
-use crate::scan::{RawFunction, RawProfile};
+use crate::scan::{RawFunction, ScannedProfile};
 use crate::texts::StringBuffers;
 
 /// The sorted labels of a stored series, except those that derive from its sample type.
@@ -55,7 +55,7 @@ pub(crate) struct FrameWriter {
 /// The normalised input profile, from which one profile frame per service is written.
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
-    pub(crate) profile: &'a RawProfile,
+    pub(crate) profile: &'a ScannedProfile,
     pub(crate) texts: StringBuffers<'a>,
     pub(crate) normalised: &'a NormalisedSamples,
 }
@@ -84,7 +84,7 @@ struct IdColumns {
 }
 
 impl IdColumns {
-    fn of(split: &Split) -> Self {
+    fn of(split: &SamplesByLabels) -> Self {
         Self {
             spans: split.sets.iter().any(|set| set.span != 0),
             traces: split.sets.iter().any(|set| set.trace != [0; 16]),
@@ -97,9 +97,9 @@ impl FrameWriter {
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
-        split: &Split,
+        split: &SamplesByLabels,
         id: ProfileId,
-    ) -> Result<Vec<Frame>, DecodeError> {
+    ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let period = source.profile.period_type;
         let [period_type, period_unit] = [period.kind, period.unit].map(|at| String::from_utf8_lossy(source.text(at)));
         let mut services: BTreeMap<&str, BTreeMap<Labels<'_>, Vec<u32>>> = BTreeMap::new();
@@ -114,11 +114,11 @@ impl FrameWriter {
     fn frame(
         &mut self,
         source: &Source<'_>,
-        split: &Split,
+        split: &SamplesByLabels,
         service: &str,
         series: &BTreeMap<Labels<'_>, Vec<u32>>,
         id: ProfileId,
-    ) -> Result<Frame, DecodeError> {
+    ) -> Result<ProfileFrame, DecodeError> {
         self.reset(source);
         let profile = source.profile;
         let mut frame = empty_frame(id, profile);
@@ -147,7 +147,7 @@ impl FrameWriter {
             let labels = labels
                 .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
                 .collect();
-            frame.groups.push(Group { labels, samples_start, samples_end: frame.sample_stacks.len() as u32 });
+            frame.groups.push(SampleGroup { labels, samples_start, samples_end: frame.sample_stacks.len() as u32 });
         }
         drop_empty_ids(&mut frame);
         frame.strings = std::mem::take(&mut self.texts).check();
@@ -179,7 +179,7 @@ impl FrameWriter {
     fn order_samples<'a>(
         &mut self,
         normalised: &NormalisedSamples,
-        split: &Split,
+        split: &SamplesByLabels,
         series: impl Iterator<Item = &'a Vec<u32>> + Clone,
     ) -> SampleOrder {
         let most = split.sets.iter().map(|set| set.group as usize + 1).max().unwrap_or(0);
@@ -223,11 +223,11 @@ impl FrameWriter {
     fn samples(
         &mut self,
         source: &Source<'_>,
-        split: &Split,
+        split: &SamplesByLabels,
         samples: std::ops::Range<usize>,
         has_sets: bool,
         IdColumns { spans, traces }: IdColumns,
-        frame: &mut Frame,
+        frame: &mut ProfileFrame,
     ) -> Result<(), DecodeError> {
         let normalised = source.normalised;
         let columns = frame.sample_types.len();
@@ -262,7 +262,7 @@ impl FrameWriter {
     /// Translates `stack_locations[start..]` from the location indexes of the input profile to those of the output. Locations that the
     /// output does not have yet are written in order of first use.
     #[inline(never)]
-    fn renumber(&mut self, source: &Source<'_>, start: usize, frame: &mut Frame) -> Result<(), DecodeError> {
+    fn renumber(&mut self, source: &Source<'_>, start: usize, frame: &mut ProfileFrame) -> Result<(), DecodeError> {
         let written = frame.locations.len();
         let used = translate(&mut frame.stack_locations[start..], &mut self.locations, &mut self.first_used, written);
         (written..used).try_for_each(|new| self.location(source, self.first_used[new] as usize, frame))
@@ -270,7 +270,7 @@ impl FrameWriter {
 
     /// Returns the output index of a stack, and writes the stack if it is new. A new stack holds the input profile's location indexes until
     /// [`renumber`](Self::renumber) translates them.
-    fn stack(&mut self, source: &Source<'_>, stack: u32, frame: &mut Frame) -> Result<u32, DecodeError> {
+    fn stack(&mut self, source: &Source<'_>, stack: u32, frame: &mut ProfileFrame) -> Result<u32, DecodeError> {
         let known = self.stacks[stack as usize];
         if known != ABSENT {
             return Ok(known);
@@ -285,7 +285,7 @@ impl FrameWriter {
         Ok(new)
     }
 
-    fn location(&mut self, source: &Source<'_>, at: usize, frame: &mut Frame) -> Result<(), DecodeError> {
+    fn location(&mut self, source: &Source<'_>, at: usize, frame: &mut ProfileFrame) -> Result<(), DecodeError> {
         if let Some(stub) = StubLocation::from_index(at, source.profile.locations.len()) {
             self.stub(source, stub, frame);
             return Ok(());
@@ -316,7 +316,7 @@ impl FrameWriter {
         Ok(())
     }
 
-    fn stub(&mut self, source: &Source<'_>, stub: StubLocation, frame: &mut Frame) {
+    fn stub(&mut self, source: &Source<'_>, stub: StubLocation, frame: &mut ProfileFrame) {
         let lines_start = frame.lines.len() as u32;
         let name = match stub {
             StubLocation::Unknown => None,
@@ -338,7 +338,7 @@ impl FrameWriter {
     /// Locations without functions get a separate copy of the mapping. The copy has the original address range, and `has_functions` is
     /// false even if the client set it. Debug information that is uploaded later needs this copy to resolve those locations.
     #[inline(always)]
-    fn mapping(&mut self, source: &Source<'_>, at: usize, is_named: bool, frame: &mut Frame) -> u32 {
+    fn mapping(&mut self, source: &Source<'_>, at: usize, is_named: bool, frame: &mut ProfileFrame) -> u32 {
         let raw = source.profile.mappings.get(at);
         let is_unnamed = !is_named && raw.is_some_and(|raw| raw.has_functions);
         let known = 2 * at + usize::from(is_unnamed);
@@ -371,7 +371,7 @@ impl FrameWriter {
     }
 
     #[inline(always)]
-    fn function(&mut self, source: &Source<'_>, at: usize, frame: &mut Frame) -> u32 {
+    fn function(&mut self, source: &Source<'_>, at: usize, frame: &mut ProfileFrame) -> u32 {
         if self.functions[at] != ABSENT {
             return self.functions[at];
         }
@@ -488,12 +488,12 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
 }
 
 /// Whether these series include all samples of the profile. That is usual, because most profiles have only one service.
-fn covers_all_groups(split: &Split, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
+fn covers_all_groups(split: &SamplesByLabels, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
     series.values().map(Vec::len).sum::<usize>() == split.groups.len()
 }
 
 /// Reserves capacity in the output for all samples of the profile. Growing incrementally would copy most of the data again.
-fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>) {
+fn reserve(frame: &mut ProfileFrame, texts: &mut UncheckedStrings, source: &Source<'_>) {
     let profile = source.profile;
     let normalised = source.normalised;
     let text = profile.strings.iter().map(|span| span.len as usize).sum::<usize>();
@@ -509,7 +509,7 @@ fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>)
 }
 
 /// Drops the span or trace column if no sample of this service has such an id.
-fn drop_empty_ids(frame: &mut Frame) {
+fn drop_empty_ids(frame: &mut ProfileFrame) {
     if frame.sample_spans.iter().all(|span| *span == 0) {
         frame.sample_spans = Vec::new();
     }
@@ -518,8 +518,8 @@ fn drop_empty_ids(frame: &mut Frame) {
     }
 }
 
-fn empty_frame(id: ProfileId, profile: &RawProfile) -> Frame {
-    Frame {
+fn empty_frame(id: ProfileId, profile: &ScannedProfile) -> ProfileFrame {
+    ProfileFrame {
         id,
         time_ns: profile.time_nanos,
         duration_ns: profile.duration_nanos,

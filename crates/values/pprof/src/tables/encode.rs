@@ -2,20 +2,26 @@
 
 use flamelake_model::varint::put_varint;
 
-use super::Tables;
+use super::ProfileTables;
 use crate::scan::{RawLocation, RawSample, RawValueType};
 use crate::texts::StringBuffers;
 use crate::write::{put_bytes, put_int};
 
-impl Tables {
+impl ProfileTables {
     /// Returns the uncompressed pprof message.
     pub fn encode(&self) -> Vec<u8> {
-        Encoder { tables: self, out: Vec::with_capacity(self.bytes()), scratch: Vec::new(), inner: Vec::new() }.run()
+        Encoder {
+            tables: self,
+            out: Vec::with_capacity(self.estimated_pprof_bytes()),
+            scratch: Vec::new(),
+            inner: Vec::new(),
+        }
+        .run()
     }
 }
 
 struct Encoder<'a> {
-    tables: &'a Tables,
+    tables: &'a ProfileTables,
     out: Vec<u8>,
     scratch: Vec<u8>,
     inner: Vec<u8>,

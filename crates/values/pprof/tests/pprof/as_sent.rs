@@ -1,39 +1,40 @@
 //! Input that other readers drop or reject but Flamelake keeps: invalid UTF-8, unusual type names, and incomplete stack frames.
 
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{Coverage, DecodeError, PprofBuilder, PprofMeta, series_labels};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::{DecodeError, MergedProfileTiming, PprofBuilder, PprofMeta, series_labels};
 use flamelake_testkit::{ProfileBuilder, wire};
 
 use crate::support::{cpu_series, frame, frames_with, group_labels, limits, series, text};
 
-fn type_ids(frame: &Frame) -> Vec<String> {
+fn type_ids(frame: &ProfileFrame) -> Vec<String> {
     let id = |column| series_labels(frame, &frame.groups[0], column).get("__profile_type__").unwrap().to_owned();
     (0..frame.sample_types.len()).map(id).collect()
 }
 
 #[test]
 fn samples_without_a_stack_are_in_the_total() {
-    let profile = ProfileBuilder::cpu().stack("", &[4]).folded("main;work 1").stack("", &[2]);
-    assert_eq!(text(&frame(&profile.plain())), "[no stack] 6\nmain;work 1");
+    let profile = ProfileBuilder::cpu().stack("", &[4]).folded_stacks("main;work 1").stack("", &[2]);
+    assert_eq!(text(&frame(&profile.encode_uncompressed())), "[no stack] 6\nmain;work 1");
 }
 
 #[test]
 fn bytes_that_are_no_text_are_replaced() {
     // The appended strings start at index 4, after the builder's own: "", "main.go", "cpu" and
     // "nanoseconds".
-    let function = [wire::int(1, 9), wire::int(2, 4)].concat();
-    let location = [wire::int(1, 9), wire::bytes(4, wire::int(1, 9))].concat();
-    let label = [wire::int(1, 5), wire::int(2, 6)].concat();
-    let sample = [wire::packed(1, [9]), wire::packed(2, [7]), wire::bytes(3, label)].concat();
+    let function = [wire::varint_field(1, 9), wire::varint_field(2, 4)].concat();
+    let location = [wire::varint_field(1, 9), wire::bytes_field(4, wire::varint_field(1, 9))].concat();
+    let label = [wire::varint_field(1, 5), wire::varint_field(2, 6)].concat();
+    let sample =
+        [wire::packed_varints_field(1, [9]), wire::packed_varints_field(2, [7]), wire::bytes_field(3, label)].concat();
     let tail = [
-        wire::bytes(6, b"caf\xe9"),
-        wire::bytes(6, "uri"),
-        wire::bytes(6, b"/caf\xc3"),
-        wire::bytes(5, function),
-        wire::bytes(4, location),
-        wire::bytes(2, sample),
+        wire::bytes_field(6, b"caf\xe9"),
+        wire::bytes_field(6, "uri"),
+        wire::bytes_field(6, b"/caf\xc3"),
+        wire::bytes_field(5, function),
+        wire::bytes_field(4, location),
+        wire::bytes_field(2, sample),
     ];
-    let frame = frame(&ProfileBuilder::cpu().tail(&tail.concat()).plain());
+    let frame = frame(&ProfileBuilder::cpu().append_raw_bytes(&tail.concat()).encode_uncompressed());
     assert_eq!(text(&frame), "caf\u{fffd} 7");
     assert!(group_labels(&frame, 0).contains(&("uri", "/caf\u{fffd}")));
 }
@@ -41,7 +42,7 @@ fn bytes_that_are_no_text_are_replaced() {
 #[test]
 fn types_of_any_words_can_be_asked_for() {
     let types = [("cycles:u", "count"), ("cpu-clock", "count"), ("SM active.avg", "%"), ("a{b}", "x\ny")];
-    let frame = frame(&ProfileBuilder::new(&types).folded("a 1 2 3 4").plain());
+    let frame = frame(&ProfileBuilder::new(&types).folded_stacks("a 1 2 3 4").encode_uncompressed());
     assert_eq!(
         type_ids(&frame),
         [
@@ -52,14 +53,15 @@ fn types_of_any_words_can_be_asked_for() {
         ]
     );
     let series = series(&[("__name__", "my:profile"), ("service_name", "s")]);
-    let frames = frames_with(&ProfileBuilder::cpu().folded("a 1").plain(), &series, &limits()).unwrap();
+    let frames =
+        frames_with(&ProfileBuilder::cpu().folded_stacks("a 1").encode_uncompressed(), &series, &limits()).unwrap();
     assert_eq!(type_ids(&frames[0]), ["my_profile:cpu:nanoseconds:cpu:nanoseconds"]);
 }
 
 #[test]
 fn a_type_that_is_listed_twice_is_one() {
     let of = |types: &[(&str, &str)], folded: &str| {
-        frames_with(&ProfileBuilder::new(types).folded(folded).plain(), &cpu_series(), &limits())
+        frames_with(&ProfileBuilder::new(types).folded_stacks(folded).encode_uncompressed(), &cpu_series(), &limits())
     };
     let frames = of(&[("cpu", "ns"), ("cpu", "ns"), ("n", "count")], "a 1 1 5\nb 2 2 6").unwrap();
     assert_eq!(text(&frames[0]), "a 1 5\nb 2 6");
@@ -80,7 +82,7 @@ fn labels_of_one_name_are_one() {
         .sample("a", &[2], |s| {
             s.label("k", "1").label("k", "2");
         });
-    let frame = frame(&profile.plain());
+    let frame = frame(&profile.encode_uncompressed());
     assert_eq!(text(&frame), "a 3");
     assert!(group_labels(&frame, 0).contains(&("k", "1,2")));
 }
@@ -88,8 +90,8 @@ fn labels_of_one_name_are_one() {
 #[test]
 fn encoded_names_are_readable_and_kept_beside() {
     let rust = "_ZN4core3fmt9Formatter3pad17h0123456789abcdefE";
-    let profile = ProfileBuilder::cpu().folded(&format!("main;{rust} 1\nmain;_ZN3foo3barEv 2\nmain;_start 4"));
-    let frame = frame(&profile.plain());
+    let profile = ProfileBuilder::cpu().folded_stacks(&format!("main;{rust} 1\nmain;_ZN3foo3barEv 2\nmain;_start 4"));
+    let frame = frame(&profile.encode_uncompressed());
     assert_eq!(text(&frame), "main;_start 4\nmain;core::fmt::Formatter::pad 1\nmain;foo::bar() 2");
     let function = frame.functions.iter().find(|f| frame.strings.get(f.name).starts_with("core::")).unwrap();
     assert_eq!(frame.strings.get(function.system_name), rust);
@@ -98,7 +100,7 @@ fn encoded_names_are_readable_and_kept_beside() {
 #[test]
 fn addresses_stay_where_there_is_no_function() {
     let profile = ProfileBuilder::cpu().mapping("/bin/shop", "ab12", 0x1000, 0x2000, true);
-    let frame = frame(&profile.folded("main@0x1100;@0x1200 1").plain());
+    let frame = frame(&profile.folded_stacks("main@0x1100;@0x1200 1").encode_uncompressed());
     assert_eq!(text(&frame), "main@0x1100;@0x1200 1");
     let mut places: Vec<_> = frame.mappings.iter().map(|m| (m.has_functions, m.memory_start, m.memory_limit)).collect();
     places.sort_unstable();
@@ -109,8 +111,13 @@ fn addresses_stay_where_there_is_no_function() {
 /// Decodes a profile with the given `drop_frames` and `keep_frames`. To get both expressions into
 /// the string table, at indexes 2 and 3, they are passed as the sample type's name and unit.
 fn pruned(drop: &str, keep: &str, folded: &str) -> String {
-    let fields = [wire::int(7, 2), wire::int(8, if keep.is_empty() { 0 } else { 3 })];
-    text(&frame(&ProfileBuilder::new(&[(drop, keep)]).folded(folded).tail(&fields.concat()).plain()))
+    let fields = [wire::varint_field(7, 2), wire::varint_field(8, if keep.is_empty() { 0 } else { 3 })];
+    text(&frame(
+        &ProfileBuilder::new(&[(drop, keep)])
+            .folded_stacks(folded)
+            .append_raw_bytes(&fields.concat())
+            .encode_uncompressed(),
+    ))
 }
 
 #[test]
@@ -132,23 +139,23 @@ fn uninteresting_frames_go_with_what_they_call() {
 
 #[test]
 fn files_say_when_their_profiles_were_taken() {
-    let mut coverage = Coverage::default();
+    let mut coverage = MergedProfileTiming::default();
     for (time_nanos, duration_nanos, period) in [(0, 0, 0), (50, 10, 5), (20, 10, 7), (90, -1, 0)] {
-        coverage.add(Coverage { time_nanos, duration_nanos, period });
+        coverage.add(MergedProfileTiming { time_nanos, duration_nanos, period });
     }
-    assert_eq!(coverage, Coverage { time_nanos: 20, duration_nanos: 20, period: 7 });
+    assert_eq!(coverage, MergedProfileTiming { time_nanos: 20, duration_nanos: 20, period: 7 });
     let mut part = PprofBuilder::new();
-    let mapping = part.mapping(flamelake_pprof::MappingParts { filename: "/bin/shop", ..Default::default() });
-    let location = part.location(mapping, 0x10, false, &[]);
-    part.sample(&[location], 3);
-    part.add_coverage(coverage);
+    let mapping = part.intern_mapping(flamelake_pprof::MappingParts { filename: "/bin/shop", ..Default::default() });
+    let location = part.intern_location(mapping, 0x10, false, &[]);
+    part.add_sample(&[location], 3);
+    part.add_timing(coverage);
     let mut whole = PprofBuilder::new();
     whole.merge_encoded(&part.encode(None)).unwrap();
     whole.merge_encoded(&part.encode(None)).unwrap();
-    assert_eq!(whole.coverage(), Coverage { time_nanos: 20, duration_nanos: 40, period: 7 });
-    whole.name_addresses();
+    assert_eq!(whole.merged_timing(), MergedProfileTiming { time_nanos: 20, duration_nanos: 40, period: 7 });
+    whole.name_unsymbolised_locations();
     let profile_type = flamelake_model::ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap();
-    let meta = PprofMeta::for_file(&profile_type, flamelake_model::TimestampMs(1), whole.coverage());
+    let meta = PprofMeta::for_file(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());
     let written = whole.encode(Some(&meta));
     let profile = <crate::message::Profile as prost::Message>::decode(written.as_slice()).unwrap();
     assert_eq!((profile.time_nanos, profile.duration_nanos, profile.period), (20, 40, 7));
@@ -159,13 +166,13 @@ fn files_say_when_their_profiles_were_taken() {
 fn series_have_one_fingerprint_exactly_if_their_labels_are_equal() {
     let shop = || flamelake_testkit::FrameBuilder::cpu("shop");
     let frames = [
-        shop().group(&[("pod", "a")]),
-        shop().group(&[("pod", "a")]).stack("other", &[2]),
-        shop().group(&[("pod", "b")]),
-        shop().group(&[("po", "da")]),
-        shop().types(&[("wall", "nanoseconds")]).group(&[("pod", "a")]),
-        shop().types(&[("cpu", "count")]).group(&[("pod", "a")]),
-        shop().period("wall", "nanoseconds", 1).group(&[("pod", "a")]),
+        shop().start_series(&[("pod", "a")]),
+        shop().start_series(&[("pod", "a")]).stack("other", &[2]),
+        shop().start_series(&[("pod", "b")]),
+        shop().start_series(&[("po", "da")]),
+        shop().sample_types(&[("wall", "nanoseconds")]).start_series(&[("pod", "a")]),
+        shop().sample_types(&[("cpu", "count")]).start_series(&[("pod", "a")]),
+        shop().period("wall", "nanoseconds", 1).start_series(&[("pod", "a")]),
     ];
     let series = frames.map(|frame| {
         let frame = frame.stack("main", &[1]).build();

@@ -1,9 +1,9 @@
 //! Tests of `PprofBuilder`: merging, truncation, trimming for PGO, encoding and DOT output.
 
-use flamelake_model::query::GoPgo;
+use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{FunctionParts, MappingParts, PprofBuilder, PprofMeta, dot};
+use flamelake_pprof::{FunctionParts, MappingParts, PprofBuilder, PprofMeta, render_dot_graph};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -12,19 +12,20 @@ use crate::message::Profile;
 fn feed(builder: &mut PprofBuilder, folded: &str) {
     for line in folded.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (stack, value) = line.rsplit_once(' ').unwrap();
-        let mapping = builder.mapping(MappingParts { filename: "app", has_functions: true, ..MappingParts::default() });
+        let mapping =
+            builder.intern_mapping(MappingParts { filename: "app", has_functions: true, ..MappingParts::default() });
         let mut locations = Vec::new();
         for frame in stack.split(';').rev() {
             let inner_first = frame.split(" > ").collect::<Vec<_>>().into_iter().rev();
             let lines: Vec<Line> = inner_first
                 .map(|name| {
                     let function = FunctionParts { name, system_name: name, filename: "f.go", start_line: 1 };
-                    Line { function: builder.function(function), line: name.len() as i64 }
+                    Line { function: builder.intern_function(function), line: name.len() as i64 }
                 })
                 .collect();
-            locations.push(builder.location(mapping, 0, false, &lines));
+            locations.push(builder.intern_location(mapping, 0, false, &lines));
         }
-        builder.sample(&locations, value.parse().unwrap());
+        builder.add_sample(&locations, value.parse().unwrap());
     }
 }
 
@@ -93,18 +94,18 @@ fn mappings_are_equal_by_pages_offset_and_binary() {
         build_id,
         ..MappingParts::default()
     };
-    let first = builder.mapping(parts(0x1000, 0x1800, "app", ""));
-    let moved = builder.mapping(parts(0x5000, 0x5fff, "app", ""));
-    let by_id = builder.mapping(parts(0x1000, 0x1800, "app", "id"));
-    let same_id = builder.mapping(parts(0x1000, 0x1800, "renamed", "id"));
-    let larger = builder.mapping(parts(0x1000, 0x2001, "app", ""));
+    let first = builder.intern_mapping(parts(0x1000, 0x1800, "app", ""));
+    let moved = builder.intern_mapping(parts(0x5000, 0x5fff, "app", ""));
+    let by_id = builder.intern_mapping(parts(0x1000, 0x1800, "app", "id"));
+    let same_id = builder.intern_mapping(parts(0x1000, 0x1800, "renamed", "id"));
+    let larger = builder.intern_mapping(parts(0x1000, 0x2001, "app", ""));
     assert_eq!(by_id, same_id);
-    let a = builder.location(first, 0x1234, false, &[]);
-    let b = builder.location(moved, 0x5234, false, &[]);
+    let a = builder.intern_location(first, 0x1234, false, &[]);
+    let b = builder.intern_location(moved, 0x5234, false, &[]);
     assert_eq!(a, b, "the same place in the binary");
-    assert_ne!(a, builder.location(by_id, 0x1234, false, &[]));
-    assert_ne!(a, builder.location(larger, 0x1234, false, &[]));
-    builder.sample(&[a], 1);
+    assert_ne!(a, builder.intern_location(by_id, 0x1234, false, &[]));
+    assert_ne!(a, builder.intern_location(larger, 0x1234, false, &[]));
+    builder.add_sample(&[a], 1);
     let written = read(&builder);
     assert_eq!((written.mapping.len(), written.location[0].address), (1, 0x1234));
 }
@@ -144,7 +145,7 @@ fn ties_stay_and_inlined_functions_count() {
 #[test]
 fn pgo_keeps_leaves_and_aggregates_callees() {
     let shape = |keep_locations, aggregate_callees| {
-        let mut builder = PprofBuilder::with_go_pgo(Some(GoPgo { keep_locations, aggregate_callees }));
+        let mut builder = PprofBuilder::with_go_pgo(Some(GoPgoOptions { keep_locations, aggregate_callees }));
         feed(&mut builder, "main;a;leaf 1\nmain;b;leaf 2\nleaf 4");
         builder
     };
@@ -161,21 +162,21 @@ fn pgo_keeps_leaves_and_aggregates_callees() {
 #[test]
 fn dot_draws_functions_and_calls() {
     let builder = built("main;a;leaf 10\nmain;b \"q\" 30");
-    let text = dot(&builder, "process_cpu:cpu", "nanoseconds", 100);
+    let text = render_dot_graph(&builder, "process_cpu:cpu", "nanoseconds", 100);
     assert!(text.starts_with("digraph \"process_cpu:cpu\" {\nnode [style=filled fillcolor=\"#f8f8f8\"]\n"), "{text}");
     assert!(text.contains("N1 [label=\"main\\n0ns (0.00%)\\nof 40ns (100.00%)\""), "{text}");
     assert!(text.contains("N1 -> N2 [label=\" 30ns\""), "{text}");
     assert!(text.contains("b \\\"q\\\""), "{text}");
     assert!(text.ends_with("}\n"));
-    let small = dot(&builder, "t", "count", 2);
+    let small = render_dot_graph(&builder, "t", "count", 2);
     assert!(!small.contains("N3") && !small.contains("leaf"), "{small}");
-    assert_eq!(dot(&PprofBuilder::new(), "t", "count", 9), "");
+    assert_eq!(render_dot_graph(&PprofBuilder::new(), "t", "count", 9), "");
 }
 
 #[test]
 fn dot_bridges_what_it_leaves_out() {
     let builder = built("main;thin;fat 10\nfat 90\nmain 20");
-    let text = dot(&builder, "t", "count", 2);
+    let text = render_dot_graph(&builder, "t", "count", 2);
     assert!(text.contains("N2 -> N1 [label=\" 10\"") || text.contains("style=\"dotted\""), "{text}");
 }
 

@@ -1,28 +1,28 @@
 //! The frame encoding: round trips, headers, and that no input makes the decoder panic.
 
-use flamelake_pprof::frame::{Frame, FrameError};
+use flamelake_pprof::frame::{ProfileFrame, ProfileFrameError};
 use flamelake_testkit::{FrameBuilder, ProfileBuilder};
 use proptest::prelude::*;
 
 use crate::support::frame;
 
-fn encoded(frame: &Frame) -> Vec<u8> {
+fn encoded(frame: &ProfileFrame) -> Vec<u8> {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     bytes
 }
 
-fn rich() -> Frame {
+fn rich() -> ProfileFrame {
     FrameBuilder::new("shop", "process_cpu")
-        .id_from(42)
+        .id_from_number(42)
         .time_ns(1_700_000_000_000_000_123)
         .duration_ns(10_000_000_000)
-        .types(&[("samples", "count"), ("cpu", "nanoseconds")])
-        .group(&[("pod", "a")])
-        .span_stack("main;work", &[1, 0], 77, [3; 16])
-        .folded("main;work;leaf 3 4\nmain;other 0 9223372036854775807")
-        .group(&[("pod", "b"), ("naïve", "ünïcode")])
-        .folded("main 5 6")
+        .sample_types(&[("samples", "count"), ("cpu", "nanoseconds")])
+        .start_series(&[("pod", "a")])
+        .stack_with_span("main;work", &[1, 0], 77, [3; 16])
+        .folded_stacks("main;work;leaf 3 4\nmain;other 0 9223372036854775807")
+        .start_series(&[("pod", "b"), ("naïve", "ünïcode")])
+        .folded_stacks("main 5 6")
         .build()
 }
 
@@ -30,19 +30,19 @@ fn rich() -> Frame {
 fn frames_survive_a_round_trip() {
     for frame in [
         rich(),
-        FrameBuilder::cpu("s").folded("a 1").build(),
+        FrameBuilder::cpu("s").folded_stacks("a 1").build(),
         frame(
             &ProfileBuilder::cpu()
                 .mapping("/bin/x", "id", 0x1000, u64::MAX, false)
-                .folded("@0xffffffffffffffff 1")
-                .plain(),
+                .folded_stacks("@0xffffffffffffffff 1")
+                .encode_uncompressed(),
         ),
-        frame(&ProfileBuilder::heap().folded("a > b:-5;c 1 2 3 4").plain()),
-        frame(&ProfileBuilder::cpu().stack("", &[1]).plain()),
+        frame(&ProfileBuilder::heap().folded_stacks("a > b:-5;c 1 2 3 4").encode_uncompressed()),
+        frame(&ProfileBuilder::cpu().stack("", &[1]).encode_uncompressed()),
     ] {
         let bytes = encoded(&frame);
-        assert_eq!(Frame::decode(&bytes).as_ref(), Ok(&frame));
-        let header = Frame::peek_header(&bytes).unwrap();
+        assert_eq!(ProfileFrame::decode(&bytes).as_ref(), Ok(&frame));
+        let header = ProfileFrame::peek_header(&bytes).unwrap();
         assert_eq!((header.id, header.time_ns), (frame.id, frame.time_ns));
         assert_eq!(header.service_name, frame.strings.get(frame.service_name));
     }
@@ -51,30 +51,33 @@ fn frames_survive_a_round_trip() {
 #[test]
 fn headers_need_only_the_start() {
     let bytes = encoded(&rich());
-    assert_eq!(Frame::peek_header(&bytes[..40]).unwrap().service_name, "shop");
-    assert!(Frame::peek_header(&bytes[..10]).is_err());
-    assert!(Frame::peek_header(&[]).is_err());
+    assert_eq!(ProfileFrame::peek_header(&bytes[..40]).unwrap().service_name, "shop");
+    assert!(ProfileFrame::peek_header(&bytes[..10]).is_err());
+    assert!(ProfileFrame::peek_header(&[]).is_err());
 }
 
 #[test]
 fn other_versions_are_named() {
     let mut bytes = encoded(&rich());
     bytes[0] = 9;
-    assert_eq!(Frame::decode(&bytes), Err(FrameError::Version { found: 9 }));
-    assert_eq!(Frame::peek_header(&bytes), Err(FrameError::Version { found: 9 }));
+    assert_eq!(ProfileFrame::decode(&bytes), Err(ProfileFrameError::Version { found: 9 }));
+    assert_eq!(ProfileFrame::peek_header(&bytes), Err(ProfileFrameError::Version { found: 9 }));
 }
 
 #[test]
 fn short_and_long_bytes_are_damaged() {
     let bytes = encoded(&rich());
     for len in 0..bytes.len() {
-        assert!(Frame::decode(&bytes[..len]).is_err(), "cut at {len}");
+        assert!(ProfileFrame::decode(&bytes[..len]).is_err(), "cut at {len}");
     }
-    assert_eq!(Frame::decode(&[bytes, vec![0]].concat()), Err(FrameError::Damaged("unexpected bytes follow its end")));
+    assert_eq!(
+        ProfileFrame::decode(&[bytes, vec![0]].concat()),
+        Err(ProfileFrameError::Damaged("unexpected bytes follow its end"))
+    );
 }
 
 /// Follows every index that a reader would use, and panics if one is out of range.
-pub(crate) fn walk(frame: &Frame) {
+pub(crate) fn walk(frame: &ProfileFrame) {
     frame.strings.iter().for_each(drop);
     let texts = [frame.service_name, frame.name, frame.period_type.kind, frame.period_type.unit];
     assert!(texts.iter().all(|at| frame.strings.get(*at).len() < 1000));
@@ -104,7 +107,7 @@ proptest! {
             let at = at.index(bytes.len());
             bytes[at] = byte;
         }
-        if let Ok(frame) = Frame::decode(&bytes) {
+        if let Ok(frame) = ProfileFrame::decode(&bytes) {
             walk(&frame);
         }
     }
@@ -114,7 +117,7 @@ proptest! {
         if let Some(first) = bytes.first_mut() {
             *first = 1;
         }
-        if let Ok(frame) = Frame::decode(&bytes) {
+        if let Ok(frame) = ProfileFrame::decode(&bytes) {
             walk(&frame);
         }
     }

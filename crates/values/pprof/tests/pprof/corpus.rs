@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::scan::RawProfile;
-use flamelake_pprof::{Decoder, PprofBuilder, ProfileLimits};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::scan::ScannedProfile;
+use flamelake_pprof::{PprofBuilder, ProfileDecoder, ProfileLimits};
 use flamelake_testkit::profile::gunzip;
 use flamelake_testkit::shared_file;
 use prost::Message;
@@ -46,7 +46,7 @@ fn roomy() -> ProfileLimits {
     ProfileLimits { max_samples: 0, max_profile_size_bytes: 64 << 20, ..limits() }
 }
 
-fn all_frames(bytes: &[u8]) -> Vec<Frame> {
+fn all_frames(bytes: &[u8]) -> Vec<ProfileFrame> {
     frames_with(bytes, &cpu_series(), &roomy()).unwrap()
 }
 
@@ -55,7 +55,7 @@ fn every_file_scans_as_prost_reads_it() {
     for name in FILES {
         let Some(bytes) = file(name) else { return };
         let plain = gunzip(&bytes);
-        let mut ours = RawProfile::default();
+        let mut ours = ScannedProfile::default();
         ours.scan(&plain).unwrap();
         let theirs = Profile::decode(plain.as_slice()).unwrap();
         assert_eq!(ours.sample_count(), theirs.sample.len(), "{name}");
@@ -105,7 +105,7 @@ fn frames_make_the_pprof_they_came_from() {
     }
 }
 
-fn feed(frame: &Frame, builder: &mut PprofBuilder) {
+fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
     use flamelake_pprof::{FunctionParts, MappingParts};
     let text = |at: u32| frame.strings.get(at);
     let functions: Vec<u32> = frame
@@ -115,14 +115,14 @@ fn feed(frame: &Frame, builder: &mut PprofBuilder) {
             let name = text(f.name);
             let system_name = text(f.system_name);
             let filename = text(f.filename);
-            builder.function(FunctionParts { name, system_name, filename, start_line: f.start_line })
+            builder.intern_function(FunctionParts { name, system_name, filename, start_line: f.start_line })
         })
         .collect();
     let mappings: Vec<_> = frame
         .mappings
         .iter()
         .map(|m| {
-            builder.mapping(MappingParts {
+            builder.intern_mapping(MappingParts {
                 filename: text(m.filename),
                 build_id: text(m.build_id),
                 ..Default::default()
@@ -141,12 +141,12 @@ fn feed(frame: &Frame, builder: &mut PprofBuilder) {
                     line: line.line,
                 })
                 .collect();
-            builder.location(mappings[l.mapping as usize], l.address, l.is_folded, &lines)
+            builder.intern_location(mappings[l.mapping as usize], l.address, l.is_folded, &lines)
         })
         .collect();
     for (at, stack) in frame.sample_stacks.iter().enumerate() {
         let stack: Vec<u32> = frame.stack(*stack).iter().map(|l| locations[*l as usize]).collect();
-        builder.sample(&stack, frame.sample_values[at * frame.sample_types.len()]);
+        builder.add_sample(&stack, frame.sample_values[at * frame.sample_types.len()]);
     }
 }
 
@@ -178,7 +178,7 @@ fn truncated_go_files_are_repaired_at_least_like_their_siblings() {
 }
 
 /// Sums by function names, because a completed stack has the functions of another stack but not always its addresses.
-fn by_names(frame: &Frame) -> BTreeMap<String, Vec<i64>> {
+fn by_names(frame: &ProfileFrame) -> BTreeMap<String, Vec<i64>> {
     let name = |frame: &str| match frame.split_once('@') {
         Some((name, _)) if !name.is_empty() => name.to_owned(),
         _ => frame.to_owned(),
@@ -197,11 +197,11 @@ fn totals(meaning: &BTreeMap<String, Vec<i64>>) -> Vec<i64> {
     meaning.values().fold(vec![0; meaning.values().next().map_or(0, Vec::len)], add)
 }
 
-fn without_go_fixes(bytes: &[u8]) -> Frame {
-    let mut decoder = Decoder::new();
+fn without_go_fixes(bytes: &[u8]) -> ProfileFrame {
+    let mut decoder = ProfileDecoder::new();
     decoder.decode(bytes, 0).unwrap();
     decoder.validate(&roomy()).unwrap();
     decoder.normalise();
-    let split = decoder.split(&cpu_series()).unwrap();
-    decoder.into_frames(&split, crate::support::ID).unwrap().remove(0)
+    let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
+    decoder.into_profile_frames(&split, crate::support::ID).unwrap().remove(0)
 }

@@ -3,10 +3,10 @@
 
 use std::io::Read as _;
 
-use flamelake_pprof::Decoder;
-use flamelake_pprof::frame::Frame;
+use flamelake_pprof::ProfileDecoder;
+use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::inflate::Inflater;
-use flamelake_pprof::scan::RawProfile;
+use flamelake_pprof::scan::ScannedProfile;
 use flamelake_testkit::profile::gzip;
 use flamelake_testkit::{FrameBuilder, ProfileBuilder, fuzz};
 use prost::Message;
@@ -21,18 +21,21 @@ const LIMIT: usize = 1 << 20;
 fn messages() -> Vec<Vec<u8>> {
     let native = ProfileBuilder::cpu().mapping("/bin/app", "build", 0x1000, 0x9000, false);
     vec![
-        ProfileBuilder::cpu().folded("main;work 10\nmain;work;leaf 20\nmain 1").time_ns(5).plain(),
-        ProfileBuilder::heap().folded("a > b:7;c 1 2 3 4\na 0 0 0 0\nc;a 9 9 -1 9").default_sample_type("x").plain(),
-        native.folded("@0x1010;@0x1020 3\nmain@0x1030;@0x1010 4").duration_ns(9).plain(),
+        ProfileBuilder::cpu().folded_stacks("main;work 10\nmain;work;leaf 20\nmain 1").time_ns(5).encode_uncompressed(),
+        ProfileBuilder::heap()
+            .folded_stacks("a > b:7;c 1 2 3 4\na 0 0 0 0\nc;a 9 9 -1 9")
+            .default_sample_type("x")
+            .encode_uncompressed(),
+        native.folded_stacks("@0x1010;@0x1020 3\nmain@0x1030;@0x1010 4").duration_ns(9).encode_uncompressed(),
         ProfileBuilder::cpu()
             .sample("main;f", &[5], |s| {
-                s.label("pod", "a").span(77).trace([3; 16]).number("bytes", 8);
+                s.label("pod", "a").span(77).trace([3; 16]).numeric_label("bytes", 8);
             })
             .sample("main;f", &[6], |s| {
                 s.label("pod", "b").label("zone", "x");
             })
-            .plain(),
-        ProfileBuilder::new(&[]).plain(),
+            .encode_uncompressed(),
+        ProfileBuilder::new(&[]).encode_uncompressed(),
     ]
 }
 
@@ -77,10 +80,10 @@ fn first_member(bytes: &[u8]) -> Option<Vec<u8>> {
 #[test]
 fn fuzz_gzip() {
     let mut inflater = Inflater::default();
-    fuzz::run("gzip", &packed(), |bytes| {
+    fuzz::fuzz_with_mutations("gzip", &packed(), |bytes| {
         let theirs = inflated(bytes);
-        if let Ok(ours) = inflater.run(bytes, LIMIT) {
-            // Trailing bytes that end in the member's size go unnoticed (see `Inflater::run`). The output must then be the first member.
+        if let Ok(ours) = inflater.decompress(bytes, LIMIT) {
+            // Trailing bytes that end in the member's size go unnoticed (see `Inflater::decompress`). The output must then be the first member.
             assert_eq!(Some(ours), theirs.or_else(|| first_member(bytes)).as_deref());
         }
     });
@@ -88,8 +91,8 @@ fn fuzz_gzip() {
 
 #[test]
 fn fuzz_pprof_message() {
-    let mut scanned = RawProfile::default();
-    fuzz::run("pprof message", &messages(), |bytes| {
+    let mut scanned = ScannedProfile::default();
+    fuzz::fuzz_with_mutations("pprof message", &messages(), |bytes| {
         let ours = scanned.scan(bytes);
         let theirs = Profile::decode(bytes);
         assert_eq!(ours.is_ok(), theirs.is_ok(), "ours {ours:?}, prost {theirs:?}");
@@ -103,10 +106,10 @@ fn fuzz_pprof_message() {
 #[test]
 fn fuzz_pprof_push() {
     let limits = flamelake_pprof::ProfileLimits { max_profile_size_bytes: LIMIT, ..limits() };
-    let mut decoder = Decoder::new();
-    fuzz::run("pprof push", &packed(), |bytes| {
-        let Ok(frames) = decoder.frames(bytes, &spy(), &limits, ID) else { return };
-        let theirs = Profile::decode(decoder.content()).expect("we read it");
+    let mut decoder = ProfileDecoder::new();
+    fuzz::fuzz_with_mutations("pprof push", &packed(), |bytes| {
+        let Ok(frames) = decoder.decode_to_profile_frames(bytes, &spy(), &limits, ID) else { return };
+        let theirs = Profile::decode(decoder.identifying_bytes()).expect("we read it");
         // The format does not define which entry a duplicate id refers to.
         if !has_distinct_ids(&theirs) {
             return;
@@ -135,13 +138,18 @@ fn truncated() -> Vec<Vec<u8>> {
         let start = |builder: ProfileBuilder, (at, from): (usize, &u32)| {
             builder.stack(&stack(*from, 63, &format!("leaf{}", at % 3)), &[at as i64 + 1])
         };
-        starts.iter().enumerate().fold(ProfileBuilder::cpu(), start).stack(&stack(0, 40, "short"), &[5]).plain()
+        starts
+            .iter()
+            .enumerate()
+            .fold(ProfileBuilder::cpu(), start)
+            .stack(&stack(0, 40, "short"), &[5])
+            .encode_uncompressed()
     };
     let heap = ProfileBuilder::heap()
         .stack(&stack(3, 31, "a"), &[1, 2, 3, 4])
         .stack(&stack(0, 31, "b"), &[1, 2, 0, 0])
         .stack(&stack(5, 31, "b"), &[0, 0, 1, 9]);
-    vec![cpu(&[0, 2, 4, 8, 12]), cpu(&[0, 0, 89, 45, 46]), heap.plain()]
+    vec![cpu(&[0, 2, 4, 8, 12]), cpu(&[0, 0, 89, 45, 46]), heap.encode_uncompressed()]
 }
 
 /// Repairing Go stacks must not change the totals, provided that ids are distinct and normalisation keeps every sample.
@@ -149,7 +157,7 @@ fn truncated() -> Vec<Vec<u8>> {
 fn fuzz_go_repair() {
     let go = crate::support::series(&[("__name__", "n"), ("service_name", "s"), ("pyroscope_spy", "gospy")]);
     let limits = flamelake_pprof::ProfileLimits { max_profile_size_bytes: LIMIT, ..limits() };
-    let totals = |frames: &[Frame]| -> Vec<i64> {
+    let totals = |frames: &[ProfileFrame]| -> Vec<i64> {
         let columns = frames.first().map_or(1, |frame| frame.sample_types.len().max(1));
         let mut totals = vec![0_i64; columns];
         for values in frames.iter().flat_map(|frame| frame.sample_values.chunks(columns)) {
@@ -157,15 +165,15 @@ fn fuzz_go_repair() {
         }
         totals
     };
-    let mut repairing = Decoder::new();
-    let mut plain = Decoder::new();
-    fuzz::run("go repair", &truncated(), |bytes| {
-        let repaired = repairing.frames(bytes, &go, &limits, ID);
-        let as_sent = plain.frames(bytes, &spy(), &limits, ID);
+    let mut repairing = ProfileDecoder::new();
+    let mut plain = ProfileDecoder::new();
+    fuzz::fuzz_with_mutations("go repair", &truncated(), |bytes| {
+        let repaired = repairing.decode_to_profile_frames(bytes, &go, &limits, ID);
+        let as_sent = plain.decode_to_profile_frames(bytes, &spy(), &limits, ID);
         assert_eq!(repaired.is_ok(), as_sent.is_ok());
         let (Ok(repaired), Ok(as_sent)) = (repaired, as_sent) else { return };
         repaired.iter().for_each(round_trip);
-        let sent = Profile::decode(plain.content()).expect("we read it");
+        let sent = Profile::decode(plain.identifying_bytes()).expect("we read it");
         let is_whole = as_sent.iter().map(|frame| frame.sample_stacks.len()).sum::<usize>() == sent.sample.len();
         if is_whole && has_distinct_ids(&sent) {
             assert_eq!(totals(&repaired), totals(&as_sent));
@@ -183,33 +191,34 @@ fn has_distinct_ids(profile: &Profile) -> bool {
         && distinct(profile.mapping.iter().map(|item| item.id))
 }
 
-fn round_trip(frame: &Frame) {
+fn round_trip(frame: &ProfileFrame) {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
-    assert_eq!(Frame::decode(&bytes).as_ref(), Ok(frame));
+    assert_eq!(ProfileFrame::decode(&bytes).as_ref(), Ok(frame));
 }
 
 /// Fuzzes the frame decoder with the damaged bytes that an ingester might read from a bucket or disk.
 #[test]
 fn fuzz_frame() {
     let mut corpus: Vec<Vec<u8>> = Vec::new();
-    let mut decoder = Decoder::new();
+    let mut decoder = ProfileDecoder::new();
     for message in messages() {
-        let frames = decoder.frames(&message, &spy(), &limits(), ID).unwrap_or_default();
+        let frames = decoder.decode_to_profile_frames(&message, &spy(), &limits(), ID).unwrap_or_default();
         corpus.extend(frames.iter().map(encoded));
     }
-    let built = FrameBuilder::new("shop", "memory").types(&[("a", "b"), ("c", "d")]).group(&[("pod", "ü")]);
-    corpus.push(encoded(&built.folded("main;work 3 4\nmain 0 9223372036854775807").build()));
-    fuzz::run("frame", &corpus, |bytes| {
-        let header = Frame::peek_header(bytes).map(|header| header.time_ns);
-        let Ok(frame) = Frame::decode(bytes) else { return };
+    let built =
+        FrameBuilder::new("shop", "memory").sample_types(&[("a", "b"), ("c", "d")]).start_series(&[("pod", "ü")]);
+    corpus.push(encoded(&built.folded_stacks("main;work 3 4\nmain 0 9223372036854775807").build()));
+    fuzz::fuzz_with_mutations("frame", &corpus, |bytes| {
+        let header = ProfileFrame::peek_header(bytes).map(|header| header.time_ns);
+        let Ok(frame) = ProfileFrame::decode(bytes) else { return };
         assert_eq!(header, Ok(frame.time_ns));
         round_trip(&frame);
         crate::codec::walk(&frame);
     });
 }
 
-fn encoded(frame: &Frame) -> Vec<u8> {
+fn encoded(frame: &ProfileFrame) -> Vec<u8> {
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
     bytes
@@ -218,7 +227,7 @@ fn encoded(frame: &Frame) -> Vec<u8> {
 /// Fuzzes merging of the partial pprof results that other processes return.
 #[test]
 fn fuzz_merge() {
-    fuzz::run("merge", &messages(), |bytes| {
+    fuzz::fuzz_with_mutations("merge", &messages(), |bytes| {
         let mut builder = flamelake_pprof::PprofBuilder::new();
         if builder.merge_encoded(bytes).is_ok() {
             builder.truncate(3);

@@ -1,6 +1,6 @@
 //! Repairs of Go profiles: removing type arguments from names and completing truncated stacks.
 
-use flamelake_pprof::{Decoder, Language};
+use flamelake_pprof::{Language, ProfileDecoder};
 use flamelake_testkit::ProfileBuilder;
 
 use crate::support::{cpu_series, frames_with, limits, series, text};
@@ -10,20 +10,22 @@ fn go_series() -> Vec<(String, String)> {
 }
 
 fn fixed(profile: ProfileBuilder) -> String {
-    text(&frames_with(&profile.plain(), &go_series(), &limits()).unwrap()[0])
+    text(&frames_with(&profile.encode_uncompressed(), &go_series(), &limits()).unwrap()[0])
 }
 
 #[test]
 fn language_is_told_by_spy_then_by_texts() {
     let of = |texts: &[&str], spy: &str| {
-        let profile = texts.iter().fold(ProfileBuilder::new(&[("c", "u")]).file(""), |p, text| p.extra_string(text));
-        let mut decoder = Decoder::new();
+        let profile = texts
+            .iter()
+            .fold(ProfileBuilder::new(&[("c", "u")]).source_file(""), |p, text| p.unreferenced_string(text));
+        let mut decoder = ProfileDecoder::new();
         // Overwrite the builder's default file name, "main.go", which would always be detected as Go.
-        let bytes = profile.plain();
+        let bytes = profile.encode_uncompressed();
         let at = bytes.windows(7).position(|w| w == b"main.go").unwrap();
         let bytes = [&bytes[..at], b"main.xx", &bytes[at + 7..]].concat();
         decoder.decode(&bytes, 0).unwrap();
-        decoder.language(&series(&[("pyroscope_spy", spy)]))
+        decoder.detect_language(&series(&[("pyroscope_spy", spy)]))
     };
     assert_eq!(of(&["x.py", "y.go"], ""), Language::Python);
     assert_eq!(of(&["/usr/local/go/src"], "unheard of"), Language::Go);
@@ -48,9 +50,10 @@ fn type_parameters_are_removed() {
         ("f[...]", "f[...]"),
         ("[go.shape.int]", "[unknown]"),
     ] {
-        assert_eq!(fixed(ProfileBuilder::cpu().folded(&format!("main;{}@0x1 1", name.replace(' ', "\u{a0}")))), {
-            format!("main;{clean} 1")
-        });
+        assert_eq!(
+            fixed(ProfileBuilder::cpu().folded_stacks(&format!("main;{}@0x1 1", name.replace(' ', "\u{a0}")))),
+            { format!("main;{clean} 1") }
+        );
     }
 }
 
@@ -58,24 +61,24 @@ fn type_parameters_are_removed() {
 fn what_becomes_equal_is_merged() {
     let stacks = [("main;f[go.shape.int];x", 1), ("main;f[go.shape.string];x", 2), ("main;f", 4)];
     let profile = heap(&stacks.map(|(stack, value)| (stack.to_owned(), value)));
-    let frames = frames_with(&profile.plain(), &go_series(), &limits()).unwrap();
+    let frames = frames_with(&profile.encode_uncompressed(), &go_series(), &limits()).unwrap();
     assert_eq!(text(&frames[0]), "main;f 4\nmain;f;x 3");
     assert_eq!((frames[0].functions.len(), frames[0].locations.len()), (3, 3));
 }
 
 #[test]
 fn a_cpu_profile_keeps_type_arguments_in_system_names() {
-    let profile = ProfileBuilder::cpu().folded("f[go.shape.int] 1\nf[go.shape.string] 2");
-    let frame = &frames_with(&profile.plain(), &go_series(), &limits()).unwrap()[0];
+    let profile = ProfileBuilder::cpu().folded_stacks("f[go.shape.int] 1\nf[go.shape.string] 2");
+    let frame = &frames_with(&profile.encode_uncompressed(), &go_series(), &limits()).unwrap()[0];
     let names = frame.functions.iter().map(|f| [f.name, f.system_name].map(|at| frame.strings.get(at)));
     assert_eq!(names.collect::<Vec<_>>(), [["f", "f[go.shape.int]"], ["f", "f[go.shape.string]"]]);
 }
 
 #[test]
 fn other_languages_are_left_alone() {
-    let profile = ProfileBuilder::cpu().folded("main;f[go.shape.int] 1");
+    let profile = ProfileBuilder::cpu().folded_stacks("main;f[go.shape.int] 1");
     let series = [cpu_series(), series(&[("pyroscope_spy", "rbspy")])].concat();
-    let frames = frames_with(&profile.plain(), &series, &limits()).unwrap();
+    let frames = frames_with(&profile.encode_uncompressed(), &series, &limits()).unwrap();
     assert_eq!(text(&frames[0]), "main;f[go.shape.int] 1");
 }
 

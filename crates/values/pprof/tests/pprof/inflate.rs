@@ -5,7 +5,7 @@ use flamelake_pprof::inflate::Inflater;
 use flamelake_testkit::profile::gzip;
 
 fn run(input: &[u8], limit: usize) -> Result<Vec<u8>, DecodeError> {
-    Inflater::default().run(input, limit).map(<[u8]>::to_vec)
+    Inflater::default().decompress(input, limit).map(<[u8]>::to_vec)
 }
 
 #[test]
@@ -69,12 +69,12 @@ fn the_size_in_the_trailer_is_not_believed() {
 #[test]
 fn buffers_are_reused_without_mixing() {
     let mut inflater = Inflater::default();
-    assert_eq!(inflater.run(&gzip(&[1; 1000], 6), 5000).unwrap().len(), 1000);
-    assert_eq!(inflater.run(&gzip(b"ab", 6), 5000).unwrap(), b"ab");
-    assert!(inflater.run(&[0x1f, 0x8b, 8], 5000).is_err());
+    assert_eq!(inflater.decompress(&gzip(&[1; 1000], 6), 5000).unwrap().len(), 1000);
+    assert_eq!(inflater.decompress(&gzip(b"ab", 6), 5000).unwrap(), b"ab");
+    assert!(inflater.decompress(&[0x1f, 0x8b, 8], 5000).is_err());
     assert_eq!(inflater.bytes(), b"");
     inflater.shrink_to(10);
-    assert_eq!(inflater.run(b"plain", 5000).unwrap(), b"plain");
+    assert_eq!(inflater.decompress(b"plain", 5000).unwrap(), b"plain");
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::Decoder;
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::scan::RawProfile;
+use flamelake_pprof::ProfileDecoder;
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::scan::ScannedProfile;
 use proptest::prelude::*;
 use prost::Message;
 
@@ -175,7 +175,7 @@ fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u
     (of_name.into_iter().map(|(name, values)| (name, values.join(","))).collect(), span, trace)
 }
 
-pub(crate) fn found(frames: &[Frame]) -> Meaning {
+pub(crate) fn found(frames: &[ProfileFrame]) -> Meaning {
     let mut meaning = Meaning::new();
     for frame in frames {
         let columns = frame.sample_types.len();
@@ -196,7 +196,7 @@ pub(crate) fn found(frames: &[Frame]) -> Meaning {
     meaning
 }
 
-fn frame_words(frame: &Frame, location: u32) -> String {
+fn frame_words(frame: &ProfileFrame, location: u32) -> String {
     let location = &frame.locations[location as usize];
     let mapping = frame.mappings[location.mapping as usize];
     let text = |at: u32| frame.strings.get(at);
@@ -218,10 +218,10 @@ fn small_message() -> Vec<u8> {
     let builder = flamelake_testkit::ProfileBuilder::heap().mapping("/bin/a", "b", 1, 2, false);
     builder
         .sample("main;a > b@0x5", &[1, 2, 3, 4], |s| {
-            s.label("k", "v").span(4).number("n", 2);
+            s.label("k", "v").span(4).numeric_label("n", 2);
         })
         .time_ns(9)
-        .plain()
+        .encode_uncompressed()
 }
 
 proptest! {
@@ -251,7 +251,7 @@ proptest! {
         if is_cut {
             bytes.truncate(cut.index(bytes.len()));
         }
-        let ours = RawProfile::default().scan(&bytes);
+        let ours = ScannedProfile::default().scan(&bytes);
         let theirs = Profile::decode(bytes.as_slice());
         prop_assert_eq!(ours.is_ok(), theirs.is_ok(), "ours {:?} prost {:?} on {:02x?}", ours, theirs, bytes);
     }
@@ -265,23 +265,23 @@ proptest! {
             let at = at.index(bytes.len());
             bytes[at] = byte;
         }
-        let mut decoder = Decoder::new();
-        if let Ok(frames) = decoder.frames(&bytes, &spy(), &limits(), ID) {
+        let mut decoder = ProfileDecoder::new();
+        if let Ok(frames) = decoder.decode_to_profile_frames(&bytes, &spy(), &limits(), ID) {
             frames.iter().for_each(|frame| drop(text(frame)));
         }
         // Skipping validation must not cause a panic either, because the query path scans profiles without validating them.
         if decoder.decode(&bytes, 0).is_ok() {
-            decoder.fix_go();
+            decoder.repair_go_profile();
             decoder.normalise();
-            let split = decoder.split(&spy()).unwrap();
-            let _ = decoder.into_frames(&split, ID);
+            let split = decoder.group_samples_by_labels(&spy()).unwrap();
+            let _ = decoder.into_profile_frames(&split, ID);
         }
         let _ = flamelake_pprof::PprofBuilder::new().merge_encoded(&bytes);
     }
 
     #[test]
     fn random_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-        let _ = Decoder::new().frames(&bytes, &spy(), &limits(), ID);
-        prop_assert_eq!(RawProfile::default().scan(&bytes).is_ok(), Profile::decode(bytes.as_slice()).is_ok());
+        let _ = ProfileDecoder::new().decode_to_profile_frames(&bytes, &spy(), &limits(), ID);
+        prop_assert_eq!(ScannedProfile::default().scan(&bytes).is_ok(), Profile::decode(bytes.as_slice()).is_ok());
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::ProfileId;
-use flamelake_pprof::frame::Frame;
-use flamelake_pprof::{DecodeError, Decoder, ProfileLimits};
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_pprof::{DecodeError, ProfileDecoder, ProfileLimits};
 
 pub(crate) const NOW_NS: i64 = 1_700_000_000_000_000_000;
 pub(crate) const ID: ProfileId = ProfileId([7; 16]);
@@ -31,29 +31,29 @@ pub(crate) fn frames_with(
     bytes: &[u8],
     series: &[(String, String)],
     limits: &ProfileLimits,
-) -> Result<Vec<Frame>, DecodeError> {
-    let frames = Decoder::new().frames(bytes, series, limits, ID)?;
+) -> Result<Vec<ProfileFrame>, DecodeError> {
+    let frames = ProfileDecoder::new().decode_to_profile_frames(bytes, series, limits, ID)?;
     // Every frame must survive a round trip.
     for frame in &frames {
         let mut encoded = Vec::new();
         frame.encode(&mut encoded);
-        assert_eq!(Frame::decode(&encoded).as_ref(), Ok(frame));
+        assert_eq!(ProfileFrame::decode(&encoded).as_ref(), Ok(frame));
         assert_invariants(frame);
     }
     Ok(frames)
 }
 
-pub(crate) fn frames(bytes: &[u8]) -> Vec<Frame> {
+pub(crate) fn frames(bytes: &[u8]) -> Vec<ProfileFrame> {
     frames_with(bytes, &cpu_series(), &limits()).unwrap()
 }
 
-pub(crate) fn frame(bytes: &[u8]) -> Frame {
+pub(crate) fn frame(bytes: &[u8]) -> ProfileFrame {
     let mut frames = frames(bytes);
     assert_eq!(frames.len(), 1);
     frames.remove(0)
 }
 
-fn assert_invariants(frame: &Frame) {
+fn assert_invariants(frame: &ProfileFrame) {
     assert_eq!(frame.strings.get(0), "");
     let stacks: std::collections::BTreeSet<&[u32]> =
         (0..frame.stack_ends.len() as u32).map(|s| frame.stack(s)).collect();
@@ -71,13 +71,13 @@ fn assert_invariants(frame: &Frame) {
     assert_eq!(at as usize, frame.sample_stacks.len());
 }
 
-pub(crate) fn group_labels(frame: &Frame, group: usize) -> Vec<(&str, &str)> {
+pub(crate) fn group_labels(frame: &ProfileFrame, group: usize) -> Vec<(&str, &str)> {
     let text = |at: u32| frame.strings.get(at);
     frame.groups[group].labels.iter().map(|(name, value)| (text(*name), text(*value))).collect()
 }
 
 /// Renders a stack root first, with inlined functions as `outer > inner` and addresses as `@0x…`.
-pub(crate) fn stack_text(frame: &Frame, stack: u32) -> String {
+pub(crate) fn stack_text(frame: &ProfileFrame, stack: u32) -> String {
     let location = |at: &u32| {
         let location = &frame.locations[*at as usize];
         let name = |line: &flamelake_pprof::frame::Line| {
@@ -92,7 +92,7 @@ pub(crate) fn stack_text(frame: &Frame, stack: u32) -> String {
 
 /// Renders one sorted `stack values…` line per sample, with its span and trace if it has them. If there are several groups, each starts
 /// with a line of labels.
-pub(crate) fn text(frame: &Frame) -> String {
+pub(crate) fn text(frame: &ProfileFrame) -> String {
     let columns = frame.sample_types.len();
     let mut out = Vec::new();
     for (number, group) in frame.groups.iter().enumerate() {
@@ -120,7 +120,7 @@ pub(crate) fn text(frame: &Frame) -> String {
 }
 
 /// Sums the values by stack text, ignoring labels.
-pub(crate) fn meaning(frame: &Frame) -> BTreeMap<String, Vec<i64>> {
+pub(crate) fn meaning(frame: &ProfileFrame) -> BTreeMap<String, Vec<i64>> {
     let columns = frame.sample_types.len();
     let mut meaning: BTreeMap<String, Vec<i64>> = BTreeMap::new();
     for (at, stack) in frame.sample_stacks.iter().enumerate() {

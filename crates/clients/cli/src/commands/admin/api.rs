@@ -70,7 +70,7 @@ impl Api {
         if response.status() == StatusCode::NOT_FOUND && !is_json(&response) {
             bail!(
                 "{} does not serve the admin API: give the admin port in --url, which is 4041 in Kubernetes",
-                self.0.base()
+                self.0.base_url()
             );
         }
         Ok(self.0.read_json(response)?)

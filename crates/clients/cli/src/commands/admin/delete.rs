@@ -21,13 +21,13 @@ use flamelake_wire::deletes::{DeleteBody, DeleteList, DeleteState, DeleteStatus,
 use serde_json::json;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{explain_empty, open_queries, show_warnings};
-use crate::output::terminal::{escape_controls, print, remark};
+use crate::output::terminal::{escape_controls, print, print_to_stderr};
 use crate::target::Target;
 use crate::time;
 use crate::time::Zone;
-use crate::time::show as show_time;
+use crate::time::format_utc as show_time;
 
 /// The first and the longest pause between polls of a delete in progress.
 const WAITS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(10)];
@@ -129,14 +129,14 @@ fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
     Some(text)
 }
 
-/// Returns [`Exit::Kept`] if the delete left profiles behind, or if a restore has undone it.
+/// Returns [`ExitError::Kept`] if the delete left profiles behind, or if a restore has undone it.
 fn ensure_nothing_kept(status: &DeleteStatus, target: &Target) -> anyhow::Result<()> {
     if let Some(at_ms) = status.undone_at_ms {
         let text =
             format!("the receipt no longer holds: a restore brought the profiles back at {} UTC", show_time(at_ms));
-        return Err(Exit::Kept(text).into());
+        return Err(ExitError::Kept(text).into());
     }
-    explain_kept(status, target).map_or(Ok(()), |text| Err(Exit::Kept(text).into()))
+    explain_kept(status, target).map_or(Ok(()), |text| Err(ExitError::Kept(text).into()))
 }
 
 impl Delete {
@@ -156,7 +156,9 @@ impl Delete {
 impl Create {
     async fn run(self) -> anyhow::Result<()> {
         let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-        let ms = |text: Option<&String>| text.map(|text| time::parse(text, now_ms)).transpose().map_err(Exit::usage);
+        let ms = |text: Option<&String>| {
+            text.map(|text| time::parse_time_ms(text, now_ms)).transpose().map_err(ExitError::usage_error)
+        };
         let selector = self.which.selector(self.query.as_deref().unwrap_or("{}"))?;
         let start = ms(self.from.as_ref())?;
         let end = ms(self.until.as_ref())?;
@@ -164,9 +166,10 @@ impl Create {
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
         let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
         // The server accepts only complete type IDs, so resolve a short name before asking for confirmation.
-        let profile_type = if self.profile_type.is_some() { queries.profile_type().await? } else { None };
+        let profile_type =
+            if self.profile_type.is_some() { queries.resolve_single_profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
-            bail!(Exit::Empty(explain_empty(&queries).await));
+            bail!(ExitError::Empty(explain_empty(&queries).await));
         }
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
@@ -197,7 +200,7 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
     if let Some(at_ms) = row.expected_done_at_ms {
         let zone = Zone::local();
         let wait_s = at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
-        remark(&format!(
+        print_to_stderr(&format!(
             "waiting until about {} {} ({}), when the old files are deleted. If you stop this command, the delete continues",
             zone.show(at_ms),
             zone.name(at_ms),
@@ -209,8 +212,8 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
     let mut reported = None;
     loop {
         if reported.replace(row.state) != Some(row.state) {
-            remark(&describe_state(row.state).join(": "));
-            explain_kept(&row, target).iter().flat_map(|text| text.lines()).for_each(remark);
+            print_to_stderr(&describe_state(row.state).join(": "));
+            explain_kept(&row, target).iter().flat_map(|text| text.lines()).for_each(print_to_stderr);
         }
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
@@ -227,7 +230,7 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
         if let Some(receipt) = &row.receipt {
             let took = receipt.done_at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
             let took = format_duration(Duration::from_secs(took));
-            remark(&match &receipt.kept {
+            print_to_stderr(&match &receipt.kept {
                 _ if row.undone_at_ms.is_some() => format!("done, {took} after the request"),
                 None => format!("done: no stored byte is left, {took} after the request. Backups are not covered"),
                 Some(kept) => format!("done, {took} after the request. {kept}"),
@@ -265,8 +268,8 @@ async fn preview(queries: &QueryClient, has_start: bool) -> String {
         let series = queries.series().await?;
         let mut profiles = 0;
         for profile_type in types(&series) {
-            let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.request() };
-            profiles += queries.report(&request).await?.total.profiles;
+            let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.base_readings_request() };
+            profiles += queries.fetch_report(&request).await?.total.profiles;
         }
         anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
     };

@@ -14,9 +14,9 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::api::{Api, ApiArgs};
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::rows::Format;
-use crate::output::terminal::{print, remark};
+use crate::output::terminal::{print, print_to_stderr};
 use crate::time;
 
 const COLUMNS: [&str; 9] = [
@@ -122,7 +122,9 @@ impl Tenants {
             Some(Command::Resume(it)) => {
                 let tenant = api.call(Method::POST, &["tenants", &it.name, "resume"], &[], None).await?;
                 if Tenant::deserialize(&tenant)?.row.state == TenantState::Suspended {
-                    remark("the removal is undone, and the tenant is still suspended: resume it again to end that");
+                    print_to_stderr(
+                        "the removal is undone, and the tenant is still suspended: resume it again to end that",
+                    );
                 }
                 tenant
             }
@@ -151,8 +153,9 @@ impl Settings {
     fn to_body(&self) -> anyhow::Result<Value> {
         let mut limits = BTreeMap::from_iter(self.unset.iter().map(|name| (name.clone(), Value::Null)));
         for pair in &self.limits {
-            let (name, value) =
-                pair.split_once('=').ok_or_else(|| Exit::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
+            let (name, value) = pair
+                .split_once('=')
+                .ok_or_else(|| ExitError::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
             limits.insert(name.trim().to_owned(), value.trim().into());
         }
         Ok(json!(TenantPatch { title: self.title.clone(), limits }))
@@ -164,14 +167,14 @@ impl Remove {
     async fn check_grace(&self, api: &Api, grace: Duration) -> anyhow::Result<()> {
         let erases = format!("this erases all data of {} after {}", self.name, format_duration(grace));
         if grace < UNCONFIRMED_GRACE_MIN {
-            bail!(Exit::Usage(format!("{erases}, permanently: repeat the command with --yes")));
+            bail!(ExitError::Usage(format!("{erases}, permanently: repeat the command with --yes")));
         }
         let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
         let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
         if let Some(earlier) = row.removal.filter(|earlier| earlier.grace_ms != grace_ms && grace_ms < grace_left_ms) {
-            bail!(Exit::Usage(format!(
+            bail!(ExitError::Usage(format!(
                 "{erases}, but an earlier removal keeps it until {}: repeat the command with --yes",
-                time::show(earlier.erase_at_ms)
+                time::format_utc(earlier.erase_at_ms)
             )));
         }
         Ok(())
@@ -188,9 +191,9 @@ impl Remove {
         if let Some(removal) =
             row.removal.filter(|_| row.state == TenantState::Removing && self.grace != Some(Duration::ZERO))
         {
-            remark(&format!(
+            print_to_stderr(&format!(
                 "its data is erased at {}; until then, flamelake admin tenants resume undoes the removal",
-                time::show(removal.erase_at_ms)
+                time::format_utc(removal.erase_at_ms)
             ));
         }
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));

@@ -11,7 +11,7 @@ use flamelake_wire::admin::TokenRequest;
 use serde_json::json;
 
 use super::api::ApiArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::rows::Format;
 use crate::output::terminal::print;
 use crate::target::token_or_file;
@@ -103,14 +103,14 @@ impl Create {
         let parse = |text: &str| {
             time::duration(text)
                 .map(|span| now_ms.saturating_add(span.as_millis() as i64))
-                .or_else(|_| time::parse(text, now_ms))
+                .or_else(|_| time::parse_time_ms(text, now_ms))
         };
-        let expires_at_ms = self.expires.as_deref().map(parse).transpose().map_err(Exit::usage)?;
+        let expires_at_ms = self.expires.as_deref().map(parse).transpose().map_err(ExitError::usage_error)?;
         let secret = token_or_file(None, self.from_file.as_deref(), "--from-file")?;
         let secret = secret.as_ref().map(|secret| secret.expose().trim());
         if secret.is_some_and(|text| text.len() < SECRET_BYTES_MIN || !text.bytes().all(|byte| byte.is_ascii_graphic()))
         {
-            bail!(Exit::Usage(format!(
+            bail!(ExitError::Usage(format!(
                 "--from-file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
             )));
         }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::api::{Api, ApiArgs};
 use crate::output::rows::Format;
-use crate::output::terminal::remark;
+use crate::output::terminal::print_to_stderr;
 
 const FIGURES: [&str; 12] = [
     "profiles",
@@ -69,7 +69,7 @@ impl Usage {
             row["month"] = month.clone();
         }
         if report["rows"].as_array().is_some_and(Vec::is_empty) && self.api.output == Format::Table {
-            remark(&format!("no usage is recorded for {}", month.as_str().unwrap_or_default()));
+            print_to_stderr(&format!("no usage is recorded for {}", month.as_str().unwrap_or_default()));
         }
         let keys = [
             Some("tenant"),

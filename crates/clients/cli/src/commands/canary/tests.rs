@@ -67,7 +67,7 @@ impl Case {
     async fn new(server: Server) -> Self {
         let server = Arc::new(Mutex::new(server));
         let routes = Router::new()
-            .route(&format!("/{}", push::METHOD), on_post(take))
+            .route(&format!("/{}", push::PUSH_METHOD), on_post(take))
             .route(&format!("/{QUERY}"), on_post(answer))
             .with_state(Arc::clone(&server));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -82,7 +82,7 @@ impl Case {
             service: "bird".to_owned(),
             wait: Duration::ZERO,
             metrics: Metrics::new(&registry),
-            clock: clock.shared(),
+            clock: clock.to_shared_clock(),
         };
         Self { prober, server, clock, registry }
     }
@@ -126,7 +126,7 @@ async fn what_passes_is_repeated_as_long_as_there_is_time() {
     let Case { prober, server, clock, .. } = Case::new(server()).await;
     let prober = Prober { wait: Duration::from_secs(1), ..prober };
     let time = async {
-        while clock.sleepers() == 0 {
+        while clock.pending_sleep_count() == 0 {
             tokio::task::yield_now().await;
         }
         clock.advance(PAUSE);

@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use flamelake_model::dwz::{SupplementLink, attach_supplement, supplement_id};
+use flamelake_model::dwz::{DwzSupplementLink, attach_supplement, supplement_id};
 use object::{Object as _, ObjectSection as _};
 
 use super::{Candidate, Content};
-use crate::output::terminal::remark;
+use crate::output::terminal::print_to_stderr;
 
 const ELF_MAGIC: &[u8; 4] = b"\x7fELF";
 /// The ELF type `ET_REL`, which supplementary files have. Such a file has no addresses that can appear in a profile.
@@ -37,13 +37,15 @@ pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
 pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = std::fs::read(file)?;
     let elf = object::File::parse(&*bytes).ok();
-    let Some(link) = elf.and_then(|elf| SupplementLink::find(|name| elf.section_by_name(name)?.data().ok())) else {
+    let Some(link) =
+        elf.and_then(|elf| DwzSupplementLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok()))
+    else {
         return Ok(bytes);
     };
     let mut places = list_places(file, &link).into_iter().chain(parts.iter().map(|part| part.to_path_buf()));
     match places.find_map(|place| read_supplement(&place, &link)) {
         Some(supplement) => attach_supplement(&mut bytes, &supplement),
-        None => remark(&format!(
+        None => print_to_stderr(&format!(
             "warning: {}: inlined functions will be missing, because dwz has moved their names to {}, which was not found. To get \
              them, delete this upload, and repeat it with that file as a further argument",
             file.display(),
@@ -55,7 +57,7 @@ pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
 
 /// Lists the paths to search for the supplementary debug file that `file` links to. All parent folders of `file` are included, because the
 /// debug package may be installed or just unpacked somewhere.
-fn list_places(file: &Path, link: &SupplementLink) -> Vec<PathBuf> {
+fn list_places(file: &Path, link: &DwzSupplementLink) -> Vec<PathBuf> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let mut ends = vec![link.path.trim_start_matches('/').to_owned()];
     ends.extend(link.id.split_at_checked(2).map(|(first, rest)| format!(".build-id/{first}/{rest}.debug")));
@@ -63,7 +65,7 @@ fn list_places(file: &Path, link: &SupplementLink) -> Vec<PathBuf> {
     file.ancestors().skip(1).flat_map(|folder| ends.iter().map(move |end| folder.join(end))).collect()
 }
 
-fn read_supplement(place: &Path, link: &SupplementLink) -> Option<Vec<u8>> {
+fn read_supplement(place: &Path, link: &DwzSupplementLink) -> Option<Vec<u8>> {
     let bytes = place.is_file().then(|| std::fs::read(place))?.ok()?;
     let elf = object::File::parse(&*bytes).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());

@@ -162,7 +162,11 @@ impl Generator {
                     ("env", "demo"),
                 ];
                 let mut add = |name, profile| {
-                    all.push(push::series(labels.into_iter().chain([("__name__", name)]), profile, Uuid::new_v4()))
+                    all.push(push::build_push_series(
+                        labels.into_iter().chain([("__name__", name)]),
+                        profile,
+                        Uuid::new_v4(),
+                    ))
                 };
                 let fault = |call: &str| match call {
                     REGRESSION if release + 1 < service.versions.len() => 0.0,

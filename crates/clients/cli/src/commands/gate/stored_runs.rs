@@ -4,19 +4,22 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use flamelake_analysis::compare::{Explanation, OwnCode};
-use flamelake_analysis::gate::{GateReport, GateSetup, Run, Skipped, judge_builds, match_tested_modules};
-use flamelake_analysis::kind::list_kinds;
+use flamelake_analysis::compare::{ApplicationFunctions, Explanation};
+use flamelake_analysis::gate::{
+    BenchmarkCheckReport, BenchmarkCheckSetup, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
+    list_benchmarked_module_patterns,
+};
+use flamelake_analysis::kind::group_types_by_measurement;
 use flamelake_analysis::reading::Measure;
 use flamelake_analysis::report::{CallRow, Report};
-use flamelake_client::compare::write_filter;
+use flamelake_client::compare::format_filter_for_comparison;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
-use flamelake_model::stack_filter::{StackFilter, write_term};
-use flamelake_model::tree::{ROOT, Tree};
+use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
+use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use crate::commands::push::Push;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::open_queries;
 use crate::target::Target;
 use crate::time::range;
@@ -34,19 +37,19 @@ pub(super) struct StoredRuns<'a> {
     /// as the label `run`.
     paths: [Vec<String>; 2],
     /// The files that are not profiles.
-    skipped: Vec<Skipped>,
+    skipped: Vec<SkippedBenchmark>,
 }
 
 /// The call trees of the old and of the new build for one profile type. There is one tree per run, which is one profile file.
 pub(super) struct Builds {
-    pub(super) runs: [Vec<Run>; 2],
-    pub(super) setup: GateSetup,
-    skipped: Vec<Skipped>,
+    pub(super) runs: [Vec<BenchmarkRun>; 2],
+    pub(super) setup: BenchmarkCheckSetup,
+    skipped: Vec<SkippedBenchmark>,
 }
 
 impl Builds {
-    pub(super) fn judge(mut self) -> GateReport {
-        let mut report = judge_builds(self.runs, &self.setup);
+    pub(super) fn judge(mut self) -> BenchmarkCheckReport {
+        let mut report = compare_benchmark_runs(self.runs, &self.setup);
         report.skipped.append(&mut self.skipped);
         report.skipped.sort_by(|left, right| left.name.cmp(&right.name));
         report.skipped.dedup();
@@ -71,11 +74,12 @@ impl<'a> StoredRuns<'a> {
             let sent = sent.with_context(|| format!("cannot read the {build} from {}", folder.display()))?;
             ensure!(
                 !sent.runs.is_empty(),
-                Exit::Usage(format!("{} has no profiles in a known format", folder.display()))
+                ExitError::Usage(format!("{} has no profiles in a known format", folder.display()))
             );
             paths.extend(sent.runs.iter().map(|path| to_relative(path, folder)));
             let names = sent.skipped.iter().map(|path| to_relative(path, folder));
-            skipped.extend(names.map(|name| Skipped { name, reason: "it is not a profile in a known format" }));
+            skipped
+                .extend(names.map(|name| SkippedBenchmark { name, reason: "it is not a profile in a known format" }));
         }
         let times = range("", "now-1d", "now+1d")?;
         let queries =
@@ -86,7 +90,7 @@ impl<'a> StoredRuns<'a> {
     /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
     /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = list_kinds(&self.queries.stored_types().await?)
+        let kind = group_types_by_measurement(&self.queries.resolve_profile_types().await?)
             .pop()
             .context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
@@ -95,16 +99,19 @@ impl<'a> StoredRuns<'a> {
     /// Reads the call tree of each profile file of both builds from the temporary server. `bound` is the cost increase that `--fail-over`
     /// allows.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
-        let mut setup = GateSetup { bound, ..GateSetup::default() };
+        let mut setup = BenchmarkCheckSetup { bound, ..BenchmarkCheckSetup::default() };
         let mut skipped = self.skipped.clone();
-        let mut builds: [Vec<Run>; 2] = Default::default();
+        let mut builds: [Vec<BenchmarkRun>; 2] = Default::default();
         // For each profile file that is compared, its index among all files of its build. The two lists differ if files are skipped.
         let mut numbers: [Vec<usize>; 2] = Default::default();
         for side in [0, 1] {
             for (number, path) in self.paths[side].iter().enumerate() {
                 let report = self.read_run(profile_type, side, number, "").await?;
                 let Some(id) = report.profile_types.first().filter(|_| report.total.profiles > 0) else {
-                    skipped.push(Skipped { name: path.clone(), reason: "it has no samples of this profile type" });
+                    skipped.push(SkippedBenchmark {
+                        name: path.clone(),
+                        reason: "it has no samples of this profile type",
+                    });
                     continue;
                 };
                 let has_same_unit = setup.unit.is_empty() || setup.unit == report.unit;
@@ -118,15 +125,17 @@ impl<'a> StoredRuns<'a> {
                 setup.profile_type.clone_from(id);
                 setup.is_state = report.total.measure == Measure::Average;
                 let whole = to_tree(&report.callees);
-                builds[side].push(Run { path: path.clone(), filtered: whole.clone(), whole });
+                builds[side].push(BenchmarkRun { path: path.clone(), filtered: whole.clone(), whole });
                 numbers[side].push(number);
             }
         }
 
         // Treat the benchmarked modules as the user's own code, as opposed to libraries. The terms of the user's stack filter come last, so
         // that they take precedence.
-        let mut terms = Vec::from_iter(match_tested_modules(&builds[1]).iter().map(|it| write_term("as_own", it)));
-        terms.push(write_filter(filter));
+        let mut terms = Vec::from_iter(
+            list_benchmarked_module_patterns(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
+        );
+        terms.push(format_filter_for_comparison(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
         setup.own_code = self.read_own_code(profile_type, &with_tested_modules).await?;
         for side in [0, 1] {
@@ -140,15 +149,15 @@ impl<'a> StoredRuns<'a> {
         Ok(Builds { runs: builds, setup, skipped })
     }
 
-    async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<OwnCode> {
+    async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<ApplicationFunctions> {
         let request = ReadingsRequest {
             include: vec![Part::Functions],
-            limit: Some(ROWS_MAX),
+            limit: Some(TABLE_ROWS_MAX),
             stacks: StackFilter { is_own_only: true, ..filter.clone() }.to_string(),
             ..ReadingsRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        let report = self.queries.client().readings(&request).await?;
-        Ok(OwnCode::from_names(report.functions.iter().map(|row| row.function.as_str())))
+        let report = self.queries.client().fetch_readings(&request).await?;
+        Ok(ApplicationFunctions::from_names(report.functions.iter().map(|row| row.function.as_str())))
     }
 
     async fn read_run(&self, profile_type: &str, side: usize, number: usize, stacks: &str) -> anyhow::Result<Report> {
@@ -159,7 +168,7 @@ impl<'a> StoredRuns<'a> {
             stacks: stacks.to_owned(),
             ..ReadingsRequest::new(profile_type, &selector, self.queries.range)
         };
-        Ok(self.queries.client().readings(&request).await?)
+        Ok(self.queries.client().fetch_readings(&request).await?)
     }
 
     /// Looks up the source file and line of `function` in the new build, and stores them in `explanation`.
@@ -172,10 +181,10 @@ impl<'a> StoredRuns<'a> {
         let request = ReadingsRequest {
             include: vec![Part::Lines],
             functions: vec![function.to_owned()],
-            stacks: StackFilter::parse(&explanation.write_line_filter())?.to_string(),
+            stacks: StackFilter::parse(&explanation.build_callee_stack_filter())?.to_string(),
             ..ReadingsRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        explanation.choose_place(&self.queries.client().readings(&request).await?.lines);
+        explanation.choose_source_line(&self.queries.client().fetch_readings(&request).await?.lines);
         Ok(())
     }
 }
@@ -187,10 +196,10 @@ fn to_relative(path: &Path, folder: &Path) -> String {
 
 /// Builds a call tree from rows in depth-first order. The first row is the root.
 fn to_tree(rows: &[CallRow]) -> Tree {
-    let mut path = vec![ROOT];
+    let mut path = vec![ROOT_NODE];
     let nodes = (1..).zip(rows.iter().skip(1)).map(|(id, row)| {
         path.truncate(row.depth);
-        let parent = path.last().copied().unwrap_or(ROOT);
+        let parent = path.last().copied().unwrap_or(ROOT_NODE);
         path.push(id);
         (id, parent, row.function.as_str(), if row.other { row.total.sum } else { row.own.sum })
     });

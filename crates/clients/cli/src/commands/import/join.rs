@@ -133,7 +133,8 @@ mod tests {
     }
 
     fn merged(folded: &str) -> Profile {
-        Profile::decode(&ProfileBuilder::new(&[("other", "count")]).folded(folded).plain()[..]).unwrap()
+        Profile::decode(&ProfileBuilder::new(&[("other", "count")]).folded_stacks(folded).encode_uncompressed()[..])
+            .unwrap()
     }
 
     #[test]

@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flamelake_analysis::reading::{Measure, Reading, rate_unit};
+use flamelake_analysis::reading::{Measure, Reading, rate_unit_and_factor};
 use flamelake_analysis::report::Report;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     SelectMergeProfileRequest, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregationType};
-use flamelake_client::query::QUERIER;
+use flamelake_client::query::QUERIER_SERVICE;
 use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_client::{Client, retry_transient};
-use flamelake_model::{ProfileType, is_state};
+use flamelake_model::{ProfileType, is_snapshot_type};
 use prost::Message;
 use tokio::sync::Semaphore;
 
@@ -67,7 +67,7 @@ impl Source {
             let end = last.min(start + ARRIVALS_RANGE_MS);
             let mut request = points_request(unit, [start, end], TICK_MS);
             let mut averages = HashMap::new();
-            if is_state(&unit.profile_type) {
+            if is_snapshot_type(&unit.profile_type) {
                 let aggregation = Some(TimeSeriesAggregationType::Average.into());
                 let points = self.points(&SelectSeriesRequest { aggregation, ..request.clone() }).await?;
                 averages.extend(points.into_iter().map(|point| (point.timestamp, point.value)));
@@ -135,7 +135,7 @@ impl Source {
 
     async fn readings(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
         let _slot = self.slots.acquire().await?;
-        Ok(retry_transient(async || self.client.readings(request).await).await?)
+        Ok(retry_transient(async || self.client.fetch_readings(request).await).await?)
     }
 
     async fn points(&self, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {
@@ -162,7 +162,7 @@ fn seconds(reading: &Reading, kind: &ProfileType) -> f64 {
     match reading.measure {
         Measure::Sum => 0.0,
         Measure::Rate if reading.sum > 0 && reading.value > 0.0 => {
-            reading.sum as f64 * rate_unit(kind).1 / reading.value
+            reading.sum as f64 * rate_unit_and_factor(kind).1 / reading.value
         }
         Measure::Rate | Measure::Average => reading.seconds,
     }
@@ -198,6 +198,6 @@ async fn call<Answer: Message + Default>(
     method: &str,
     request: &impl Message,
 ) -> anyhow::Result<Answer> {
-    let method = format!("{QUERIER}/{method}");
+    let method = format!("{QUERIER_SERVICE}/{method}");
     Ok(retry_transient(async || server.call(&method, request).await).await?)
 }

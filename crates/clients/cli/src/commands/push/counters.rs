@@ -156,7 +156,7 @@ mod tests {
 
     fn heap(samples: &[(&str, [i64; 4])]) -> Profile {
         let builder = samples.iter().fold(ProfileBuilder::heap(), |all, (stack, values)| all.stack(stack, values));
-        Profile::decode(&builder.duration_ns(0).plain()[..]).unwrap()
+        Profile::decode(&builder.duration_ns(0).encode_uncompressed()[..]).unwrap()
     }
 
     fn values(profile: &Profile) -> Vec<&[i64]> {

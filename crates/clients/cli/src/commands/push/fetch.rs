@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flamelake_model::label_name;
 
 use super::Push;
-use crate::output::terminal::remark;
+use crate::output::terminal::print_to_stderr;
 use crate::pprof_endpoint::Endpoint;
 
 /// The length of a CPU profile, unless the address states one.
@@ -25,7 +25,7 @@ pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(P
     let seconds = endpoint.seconds().or(path.ends_with("/profile").then_some(CPU_SECONDS));
     let shown = endpoint.show(&path);
     if let Some(seconds) = seconds {
-        remark(&format!("profiling for {seconds} s: {shown}"));
+        print_to_stderr(&format!("profiling for {seconds} s: {shown}"));
     }
     let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown} {error}"))?;
     if push.label(label_name::SERVICE_NAME).is_none() {

@@ -1,7 +1,7 @@
 //! Converts cumulative profiles in text form to pprof, so that Go's `?debug=1` and jemalloc's files are subtracted like binary ones.
 
 use bytes::Bytes;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, decode};
+use flamelake_formats::{AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, decode};
 use flamelake_model::label_name;
 
 /// Converts a cumulative text profile to a pprof without a timestamp, and returns it with its `__name__`. Returns
@@ -17,7 +17,7 @@ pub(crate) fn convert(format: Format, plain: &Bytes, bytes_max: usize) -> Option
         return None;
     }
     let app = AppName::parse("push").ok()?;
-    let source = RequestParams {
+    let source = IngestQueryParams {
         app,
         from_ns: 0,
         until_ns: 0,

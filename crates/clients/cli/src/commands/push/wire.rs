@@ -6,7 +6,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{Format, is_compressed, is_type_suffix, quote_label_value};
+use flamelake_formats::{Format, is_compressed, is_profile_type_suffix, quote_label_value};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::pushes::IngestResponse;
 use flate2::Compression;
@@ -85,7 +85,7 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
-    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_type_suffix(end));
+    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_profile_type_suffix(end));
     // For these formats, the server would mistake the end of a service name such as `shop.cpu` for the profile kind.
     let is_misleading =
         matches!(format, Format::Speedscope | Format::Pstats | Format::Callgrind) && kind.is_none() && ends_in_kind();
@@ -131,7 +131,7 @@ pub(super) fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> 
         Format::Speedscope | Format::Pstats | Format::Callgrind => given,
         _ => None,
     };
-    if let Some(unknown) = kind.filter(|kind| !is_type_suffix(kind)) {
+    if let Some(unknown) = kind.filter(|kind| !is_profile_type_suffix(kind)) {
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
              another kind of docs/ingest.md",

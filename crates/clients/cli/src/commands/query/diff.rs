@@ -6,15 +6,15 @@ use anyhow::{bail, ensure};
 use flamelake_analysis::compare::CompareOptions;
 use flamelake_client::compare::compare;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::ROWS_MAX;
+use flamelake_client::readings::TABLE_ROWS_MAX;
 
 use crate::arguments::gate::GateArgs;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::hints::{explain_empty, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, show_notes, summary};
 use crate::output::rows::Format;
 use crate::output::share_changes;
-use crate::output::terminal::remark;
+use crate::output::terminal::print_to_stderr;
 use crate::time::show_range;
 use crate::view::View;
 
@@ -28,8 +28,12 @@ pub(super) async fn show(
     rows: Option<usize>,
     gate: &GateArgs,
 ) -> anyhow::Result<()> {
-    let options =
-        CompareOptions { limit: ROWS_MAX, same_load: gate.same_load, all_functions: true, ..CompareOptions::default() };
+    let options = CompareOptions {
+        limit: TABLE_ROWS_MAX,
+        same_load: gate.same_load,
+        all_functions: true,
+        ..CompareOptions::default()
+    };
     let compared = compare(base, queries, &options).await?;
     let Some((types, found)) = compared.filter(|(_, found)| found.baseline.profiles + found.candidate.profiles > 0)
     else {
@@ -50,7 +54,7 @@ pub(super) async fn show(
     let listed = &found.functions[..found.functions.len().min(rows.unwrap_or(usize::MAX))];
     view.print(&share_changes::rows(listed), table)?;
     if view.format != Format::Table || listed.is_empty() {
-        remark(summary(&found, &view.screen).trim_end());
+        print_to_stderr(summary(&found, &view.screen).trim_end());
     }
     show_notes(&found, &view.screen);
     show_last_runs(&found, base, queries).await;
@@ -58,12 +62,12 @@ pub(super) async fn show(
         if side.profiles == 0 {
             let of = format!("{} from {}", queries.selector, show_range(queries.range));
             ensure!(gate.fail_over.is_none(), "the {name} has no profiles, so --fail-over was not checked: {of}");
-            remark(&format!("flamelake: the {name} has no profiles: {of}"));
+            print_to_stderr(&format!("flamelake: the {name} has no profiles: {of}"));
         }
     }
     ensure!(
         !(listed.is_empty() && view.fail_if_empty),
-        Exit::Empty("the profiles of both sides have no samples".to_owned())
+        ExitError::Empty("the profiles of both sides have no samples".to_owned())
     );
     gate.check(&found)
 }

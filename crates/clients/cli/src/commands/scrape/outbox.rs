@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::output::terminal::remark;
+use crate::output::terminal::print_to_stderr;
 
 /// Maximum total size of the queued profiles, after compression.
 const BYTES_MAX: usize = 256 << 20;
@@ -84,7 +84,7 @@ impl Outbox {
             packed.write_all(&profile.encode_to_vec()).and_then(|()| packed.finish()).expect("writing to memory");
         let pairs =
             labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).chain([(label_name::NAME, name)]);
-        let request = PushRequest { series: vec![push::series(pairs, packed, Uuid::new_v4())] };
+        let request = PushRequest { series: vec![push::build_push_series(pairs, packed, Uuid::new_v4())] };
         let service = labels.get(label_name::SERVICE_NAME).cloned().unwrap_or_default();
         let mut state = self.state.borrow_mut();
         state.bytes += request.encoded_len();
@@ -115,7 +115,7 @@ impl Outbox {
                 continue;
             }
             let send = async |parcel: &QueuedProfile| {
-                let late = || Err(anyhow!("{} did not answer within a minute", client.base()).into());
+                let late = || Err(anyhow!("{} did not answer within a minute", client.base_url()).into());
                 timeout(TIMEOUT, client.push(&parcel.request)).await.unwrap_or_else(|_| late())
             };
             let outcomes = join_all(parcels.iter().map(send)).await;
@@ -139,7 +139,10 @@ impl State {
             self.bytes -= oldest.request.encoded_len();
             self.dropped += 1;
             if !std::mem::replace(&mut self.is_full, true) {
-                remark(&format!("{} MiB of profiles are waiting for the server: dropping the oldest", bytes_max >> 20));
+                print_to_stderr(&format!(
+                    "{} MiB of profiles are waiting for the server: dropping the oldest",
+                    bytes_max >> 20
+                ));
             }
         }
     }
@@ -175,9 +178,12 @@ impl State {
         match (std::mem::replace(&mut self.is_unavailable, is_unavailable), sent.first()) {
             (false, Some((_, outcome))) if is_unavailable => {
                 let advice = if self.stored == 0 { " (flamelake ui URL starts a temporary one)" } else { "" };
-                remark(&format!("{}; profiles are kept until the server accepts them{advice}", describe(outcome)));
+                print_to_stderr(&format!(
+                    "{}; profiles are kept until the server accepts them{advice}",
+                    describe(outcome)
+                ));
             }
-            (true, _) if !is_unavailable => remark("the server is back"),
+            (true, _) if !is_unavailable => print_to_stderr("the server is back"),
             _ => {}
         }
         // Iterate in reverse, so that profiles that are put back at the front of the queue keep their order.
@@ -202,7 +208,7 @@ impl State {
             }
         } else {
             if self.reported.insert((parcel.service.clone(), code.to_owned())) {
-                remark(&format!(
+                print_to_stderr(&format!(
                     "the server refused a profile of {}: {why}; the web UI lists further refusals",
                     parcel.service
                 ));
@@ -241,7 +247,7 @@ mod tests {
     use super::*;
 
     fn outbox(services: &[&str]) -> Outbox {
-        let outbox = Outbox::new(flamelake_testkit::FakeClock::at_unix_nanos(0).shared());
+        let outbox = Outbox::new(flamelake_testkit::FakeClock::at_unix_nanos(0).to_shared_clock());
         for service in services {
             outbox.add("memory", &[("service_name".to_owned(), (*service).to_owned())].into(), &Profile::default());
         }

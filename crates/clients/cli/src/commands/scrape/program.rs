@@ -21,7 +21,7 @@ use super::kind::Kind;
 use super::outbox::Outbox;
 use super::targets::ScrapeTarget;
 use crate::commands::push::text_counters::convert;
-use crate::output::terminal::{print, remark};
+use crate::output::terminal::{print, print_to_stderr};
 use crate::pprof_endpoint::{Endpoint, FetchError, RESPONSE_BYTES_MAX};
 
 /// The time between attempts while a program is down or busy. It is short, so that little is missed after a restart.
@@ -162,7 +162,7 @@ impl<'a> Program<'a> {
             history.reset_counters();
         }
         if step.is_restart && kind == Kind::Heap {
-            remark(&format!("{} has restarted", self.endpoint.show("")));
+            print_to_stderr(&format!("{} has restarted", self.endpoint.show("")));
         }
         step.profiles.iter().for_each(|profile| self.outbox.add(kind.name(), &self.labels, profile));
     }
@@ -179,21 +179,21 @@ impl<'a> Program<'a> {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
                 let before = problems.insert(kind.display_name(), problem.clone());
                 if !matches!(before, Some(FetchError::Down(_))) && !self.is_down.replace(true) {
-                    remark(&format!("{address} {problem}; trying again every second"));
+                    print_to_stderr(&format!("{address} {problem}; trying again every second"));
                 }
             }
             Some(FetchError::Missing(_)) if !is_served => {}
             Some(problem) => {
                 if problems.insert(kind.display_name(), problem.clone()).as_ref() != Some(problem) {
-                    remark(&format!("{} profile: {address} {problem}; trying again", kind.display_name()));
+                    print_to_stderr(&format!("{} profile: {address} {problem}; trying again", kind.display_name()));
                 }
             }
             None => {
                 if self.is_down.take() {
-                    remark(&format!("{address} is back"));
+                    print_to_stderr(&format!("{address} is back"));
                 }
                 if problems.remove(kind.display_name()).is_some_and(|before| !matches!(before, FetchError::Down(_))) {
-                    remark(&format!("{} profile: {address} answers again", kind.display_name()));
+                    print_to_stderr(&format!("{} profile: {address} answers again", kind.display_name()));
                 }
             }
         }
@@ -231,7 +231,7 @@ async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, V
             } else {
                 ""
             };
-            remark(&format!("{} {problem}{advice}; trying again", endpoint.show(&folder)));
+            print_to_stderr(&format!("{} {problem}{advice}; trying again", endpoint.show(&folder)));
         }
         let pause =
             if matches!(problem, FetchError::Down(_) | FetchError::Slow(_)) { RETRY } else { schedule.interval };

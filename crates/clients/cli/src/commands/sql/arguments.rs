@@ -54,7 +54,8 @@ impl Arguments {
                 Some((_, value)) => Ok(value.to_owned()),
                 None => rest.next().cloned().with_context(|| format!("--{name} requires a value")),
             };
-            let time = |text: &str| time::parse(text, now_ms).map_err(|error| anyhow::anyhow!("--{name}: {error}"));
+            let time =
+                |text: &str| time::parse_time_ms(text, now_ms).map_err(|error| anyhow::anyhow!("--{name}: {error}"));
             match name.as_str() {
                 "help" | "h" => return Ok(None),
                 "print" => all.print = true,

@@ -14,7 +14,7 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cells;
-use crate::exit::Exit;
+use crate::exit::ExitError;
 use crate::output::rows::Format;
 use crate::state_folder::user_state_folder;
 
@@ -102,7 +102,7 @@ impl DuckDb {
 
     /// Runs the setup script and opens an interactive prompt.
     #[boxed]
-    pub async fn shell(&self, script: &str) -> anyhow::Result<()> {
+    pub async fn open_prompt(&self, script: &str) -> anyhow::Result<()> {
         let file = write_script(script)?;
         let mut command = match self {
             Self::Shell(program) => {
@@ -149,7 +149,7 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
         }
     };
     running.kill().await?;
-    bail!(Exit::Signal(number.as_raw_value().try_into().unwrap_or_default()))
+    bail!(ExitError::Signal(number.as_raw_value().try_into().unwrap_or_default()))
 }
 
 /// Runs a program, and filters its CSV output with [`cells::copy`].

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{LogRange, Period, Ulid};
+use flamelake_block::meta::{LogRange, TimePeriod, Ulid};
 use proptest::prelude::*;
 
 use super::*;
-use crate::plan_shards;
+use crate::plan_sharded_merges;
 
 const MINUTE: i64 = 60_000_000_000;
 const DAY: i64 = 1440;
@@ -30,7 +30,7 @@ impl Store {
         let min_time_ns = first * MINUTE;
         let max_time_ns = last * MINUTE;
         let bytes = rows.len() as u64;
-        let log_ranges = LogRange::join(log_ranges).into();
+        let log_ranges = LogRange::merge_touching(log_ranges).into();
         self.live.insert(
             ulid,
             (BlockMeta { ulid, level, min_time_ns, max_time_ns, bytes, log_ranges, ..BlockMeta::default() }, rows),
@@ -55,14 +55,19 @@ impl Store {
             retention_ns: self.retention_days.map(|days| days * DAY * MINUTE),
         };
         for _ in 0..5000 {
-            let tasks =
-                plan_shards(self.live.values().map(|(meta, _)| meta), &BTreeSet::new(), &limits, 1, minute * MINUTE);
+            let tasks = plan_sharded_merges(
+                self.live.values().map(|(meta, _)| meta),
+                &BTreeSet::new(),
+                &limits,
+                1,
+                minute * MINUTE,
+            );
             let taken: Vec<_> = tasks.iter().flat_map(|task| &task.job.blocks).collect();
             assert_eq!(taken.len(), BTreeSet::from_iter(&taken).len(), "two tasks share a block");
             let Some(task) = tasks.first() else { return };
             let sources: Vec<_> = task.job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
             assert!(sources.len() == 1 || sources.iter().map(|(meta, _)| meta.bytes).sum::<u64>() <= bytes_max);
-            for Period { first_ns, last_ns } in Period::divide(&task.cuts) {
+            for TimePeriod { first_ns, last_ns } in TimePeriod::split_timeline_at(&task.cuts) {
                 let rows = sources
                     .iter()
                     .flat_map(|(_, rows)| rows)

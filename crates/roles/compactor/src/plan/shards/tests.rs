@@ -41,7 +41,7 @@ impl Store {
         self.written += 1;
         let meta =
             BlockMeta { ulid: Ulid(self.written), partitions: services.into_iter().map(partition).collect(), ..meta };
-        self.live.insert(meta.ulid, BlockMeta { bytes: meta.samples(), ..meta });
+        self.live.insert(meta.ulid, BlockMeta { bytes: meta.sample_count(), ..meta });
     }
 
     fn flush(&mut self, hour: i64, services: std::ops::Range<usize>, bytes: u64) {
@@ -49,11 +49,11 @@ impl Store {
         self.add(services.map(|number| (number.to_string(), bytes)), meta);
     }
 
-    fn plan(&self, hour: i64) -> Vec<Task> {
-        plan_shards(self.live.values(), &BTreeSet::new(), &LIMITS, 3, hour * HOUR)
+    fn plan(&self, hour: i64) -> Vec<MergeTask> {
+        plan_sharded_merges(self.live.values(), &BTreeSet::new(), &LIMITS, 3, hour * HOUR)
     }
 
-    fn run(&mut self, Task { job, split_bits, lane, .. }: Task) {
+    fn run(&mut self, MergeTask { job, split_bits, lane, .. }: MergeTask) {
         self.jobs_by_seat[lane % 3] += 1;
         // The `unwrap` fails if two tasks share a block.
         let sources: Vec<BlockMeta> = job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
@@ -154,7 +154,7 @@ proptest! {
         }
         store.settle(100);
         prop_assert_eq!(store.live.values().map(|block| block.bytes).sum::<u64>(), bytes);
-        let bits: BTreeSet<_> = store.live.values().map(|block| (block.max_time_ns / (24 * HOUR), block.shard.bits())).collect();
+        let bits: BTreeSet<_> = store.live.values().map(|block| (block.max_time_ns / (24 * HOUR), block.shard.prefix_bits())).collect();
         prop_assert_eq!(bits.iter().map(|(day, _)| day).collect::<BTreeSet<_>>().len(), bits.len(), "one number of shards per day");
     }
 }

@@ -25,7 +25,7 @@ fn slow() -> Harness {
 
 /// A profile of a little more than 3 KiB.
 fn padded() -> Vec<u8> {
-    cpu().folded("main 1").extra_string(&"x".repeat(3 << 10)).gzip()
+    cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(3 << 10)).gzip()
 }
 
 fn several(count: usize) -> Vec<PushSeries> {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, Watermark};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark};
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoRing};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
 use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
 use flamelake_model::selector::Selector;
@@ -55,7 +55,7 @@ impl Process {
             bucket: bucket.clone(),
             logs: Arc::clone(&logs),
             catalog: Arc::clone(&catalog),
-            registrar: Arc::new(NoRing),
+            registrar: Arc::new(NoopRegistrar),
             clock,
             registry: Registry::new(),
         };
@@ -64,7 +64,9 @@ impl Process {
     }
 
     pub(crate) async fn push(&self, number: u64) -> Result<(), StatusError> {
-        let frame = FrameBuilder::cpu("shop").folded(&format!("main;f{number} 1")).id_from(u128::from(number) + 1);
+        let frame = FrameBuilder::cpu("shop")
+            .folded_stacks(&format!("main;f{number} 1"))
+            .id_from_number(u128::from(number) + 1);
         let mut bytes = Vec::new();
         frame.time_ns(500_000_000).build().encode(&mut bytes);
         self.ingester.append(AppendRequest::new(tenant(), vec![bytes.into()])).await?.remove(0)
@@ -80,7 +82,7 @@ impl Process {
         let query = PartialQuery::Tree { selection, filter: SampleFilter::default() };
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks =
-            state.covered.iter().map(|(log, through)| Watermark { log: log.clone(), through: *through }).collect();
+            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through }).collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut answers = vec![self.ingester.query(request).await.unwrap()];

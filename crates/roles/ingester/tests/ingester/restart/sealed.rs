@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterAdminApi as _;
-use flamelake_journal::older_epochs;
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_journal::open_older_epochs;
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use futures::FutureExt as _;
@@ -19,7 +19,7 @@ use crate::restart::process::{Process, logs, logs_by};
 
 async fn seal_from_outside(bucket: &Bucket) {
     let store = logs(bucket);
-    for epoch in older_epochs(&store, "one", None).await.unwrap() {
+    for epoch in open_older_epochs(&store, "one", None).await.unwrap() {
         epoch.seal().await.unwrap();
     }
 }
@@ -104,19 +104,19 @@ impl Clock for JumpingClock {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     let store = Arc::new(InMemory::new());
-    let faults = Faults::default();
+    let faults = StorageFaults::default();
     let clock =
         Arc::new(JumpingClock { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
-    let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::once(), BucketDeps::default());
+    let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
     let faulty = FaultyStore::new(Arc::clone(&store) as _, faults.clone());
-    let own = Bucket::from_store(Arc::new(faulty), RetryPolicy::once(), BucketDeps::default());
+    let own = Bucket::from_store(Arc::new(faulty), RetryPolicy::single_attempt(), BucketDeps::default());
     let process = Process::start_with_logs(&own, logs_by(Arc::clone(&clock) as _, &own)).await;
     process.push(0).await.unwrap();
     let epoch = process.logs.epochs("one").await.unwrap().pop().unwrap();
     let segment = format!("log/one/{epoch}/{:020}", 3);
     *clock.object.lock() = Some(segment.clone());
     // Prevent the process from listing its log until the peer has finished.
-    faults.next(Operation::List, usize::MAX, Fault::Fail);
+    faults.inject_next(StorageOperation::List, usize::MAX, StorageFault::Fail);
     let peer = async {
         while bucket.head(&segment).await.unwrap().is_none() {
             tokio::task::yield_now().await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_catalog::Commit;
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_object_storage::faulty::{Fault, Faults, FaultyStore, Operation};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::FakeClock;
@@ -17,12 +17,12 @@ use prometheus::Registry;
 use crate::restart::process::{Process, logs_by, tenant};
 
 /// Returns two handles of one bucket. On the second handle, the first `operation` on a key that contains `key_part` takes 10 seconds.
-fn plain_and_slow(operation: Operation, key_part: &str) -> (Bucket, Bucket) {
+fn plain_and_slow(operation: StorageOperation, key_part: &str) -> (Bucket, Bucket) {
     let store = Arc::new(InMemory::new());
-    let faults = Faults::default();
-    faults.plan(operation, key_part, 0, 1, Fault::Delay(Duration::from_secs(10)));
+    let faults = StorageFaults::default();
+    faults.inject_for_keys(operation, key_part, 0, 1, StorageFault::Delay(Duration::from_secs(10)));
     let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
-    let bucket = |store| Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
+    let bucket = |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default());
     (bucket(store as _), bucket(slow as _))
 }
 
@@ -32,7 +32,7 @@ async fn wait_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn a_log_that_begins_during_the_replay_is_replayed_too() {
-    let (bucket, slow) = plain_and_slow(Operation::List, "tenants");
+    let (bucket, slow) = plain_and_slow(StorageOperation::List, "tenants");
     let old = Process::start(&bucket).await;
     old.push(0).await.unwrap();
     let restart = async {
@@ -47,7 +47,7 @@ async fn a_log_that_begins_during_the_replay_is_replayed_too() {
 
 #[tokio::test(start_paused = true)]
 async fn the_watermark_of_a_log_that_begins_during_the_start_stays() {
-    let (bucket, slow) = plain_and_slow(Operation::List, "tenants");
+    let (bucket, slow) = plain_and_slow(StorageOperation::List, "tenants");
     let same_name = async {
         wait_a_second().await;
         let other = Process::start(&bucket).await;
@@ -113,7 +113,7 @@ async fn an_ingester_without_pushes_deletes_old_tombstones() {
     let log = format!("log/{}/", old.catalog.load(&tenant()).await.unwrap().covered.keys().next().unwrap());
 
     let calendar = FakeClock::at_unix_nanos(clock.unix_nanos());
-    let _idle = Process::start_with_logs(&bucket, logs_by(calendar.shared(), &bucket)).await;
+    let _idle = Process::start_with_logs(&bucket, logs_by(calendar.to_shared_clock(), &bucket)).await;
     for (days, objects) in [(29, 1), (2, 0)] {
         calendar.advance(Duration::from_secs(days * 24 * 3600));
         clock.sleep(Duration::from_secs(3660)).await;

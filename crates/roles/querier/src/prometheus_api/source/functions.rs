@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
+    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
 };
 use flamelake_model::query::{SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelProjection, LoadRequest, PointLayout, RangeSeries};
+use flamelake_promql::{LabelProjection, RangeSeries, SampleLoadRequest, WindowPointRule};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -22,7 +22,7 @@ impl ProfileSource<'_> {
     pub(super) async fn functions(
         &self,
         selected: &SelectedMetric,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
         selection: Selection,
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
@@ -47,14 +47,14 @@ impl ProfileSource<'_> {
 
 /// Picks the one matcher on the function name that ingesters and store-gateways apply. It selects a superset of the functions that satisfy
 /// all matchers.
-fn function_match(matchers: &[Matcher]) -> Result<FunctionMatch, StatusError> {
+fn function_match(matchers: &[Matcher]) -> Result<FunctionSelector, StatusError> {
     let with = |op: MatchOp| matchers.iter().find(|matcher| matcher.op() == op);
     if let Some(matcher) = with(MatchOp::Equal) {
-        return Ok(FunctionMatch::Names(BTreeSet::from([matcher.value().to_owned()])));
+        return Ok(FunctionSelector::Names(BTreeSet::from([matcher.value().to_owned()])));
     }
     match with(MatchOp::Matches) {
-        Some(matcher) => FunctionRegex::new(matcher.value()).map(FunctionMatch::Regex),
-        None => Ok(FunctionMatch::All),
+        Some(matcher) => FunctionRegex::new(matcher.value()).map(FunctionSelector::Regex),
+        None => Ok(FunctionSelector::All),
     }
 }
 
@@ -96,7 +96,7 @@ fn series(
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
-            layout: PointLayout::Samples,
+            layout: WindowPointRule::Samples,
         })
         .collect()
 }
@@ -163,9 +163,9 @@ mod tests {
     #[test]
     fn the_narrowest_matcher_goes_to_the_store() {
         let asked = |text: &str| function_match(&selected(text).function).unwrap();
-        let one = FunctionMatch::Names(BTreeSet::from(["a".to_owned()]));
+        let one = FunctionSelector::Names(BTreeSet::from(["a".to_owned()]));
         assert_eq!(asked(r#"flamelake_function_value{function=~"a.*",function="a"}"#), one);
-        let regex = FunctionMatch::Regex(FunctionRegex::new("a.*").unwrap());
+        let regex = FunctionSelector::Regex(FunctionRegex::new("a.*").unwrap());
         assert_eq!(asked(r#"flamelake_function_value{function=~"a.*",function!~"ab"}"#), regex);
     }
 }

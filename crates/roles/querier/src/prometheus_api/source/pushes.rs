@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{Process, Readings};
-use flamelake_model::process::SampleLabels;
+use flamelake_analysis::reading::{ProcessPushes, Readings};
+use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
@@ -19,8 +19,8 @@ pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
     /// The processes with their push times. Empty if there are no profiles.
-    pub(super) processes: Vec<Process>,
-    pub(super) sample_labels: SampleLabels,
+    pub(super) processes: Vec<ProcessPushes>,
+    pub(super) sample_labels: SampleLabelNames,
 }
 
 impl ProfileSource<'_> {
@@ -67,7 +67,7 @@ impl Pushes {
         let metric = self.selected.metric;
         let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
         self.sample_labels
-            .process_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
+            .process_labels_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
     }
 
     /// Returns the PromQL labels of the series that has only the labels of `process`, and no labels of single samples. Returns `None` if

@@ -9,11 +9,13 @@ mod windows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ActivePeriod, Process};
+use flamelake_analysis::reading::{ProcessPushes, PushPeriod};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
-use flamelake_promql::{DisplayDuration, LoadRequest, Point, PointLayout, RangeSeries, check_samples};
+use flamelake_promql::{
+    DurationMsDisplay, RangeSeries, SampleLoadRequest, TimedValue, WindowPointRule, check_sample_limit,
+};
 
 use self::windows::{Cohort, Spans, Windows};
 use super::pushes::Pushes;
@@ -45,7 +47,7 @@ const MEASURED_MIN: f64 = 0.9;
 
 /// Returns how much extra time `rate` reads before its first window and after its last one. An earlier profile can extend into the first
 /// window, and a later push determines how long the last profile counts.
-pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
+pub(super) fn margin_ms(load: &SampleLoadRequest) -> i64 {
     load.window_ms().clamp(15 * MINUTE_MS, HOUR_MS)
 }
 
@@ -60,7 +62,7 @@ struct Resolution {
 
 impl Resolution {
     /// Returns the preferred resolution, and a coarser fallback for when the first one exceeds a size limit.
-    fn choices(load: &LoadRequest) -> [Self; 2] {
+    fn choices(load: &SampleLoadRequest) -> [Self; 2] {
         let window = load.window_ms();
         let length = load.until - load.after;
         let at_most = |ms: i64| CELLS_MS.into_iter().rfind(|cell| *cell <= ms).unwrap_or(SECOND_MS);
@@ -79,7 +81,7 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
         for resolution in Resolution::choices(load) {
             match self.window_amounts(selected, profile_type, load, resolution).await {
@@ -87,7 +89,7 @@ impl ProfileSource<'_> {
                     if !resolution.by_process {
                         self.warn(format!(
                             "rate() is approximate, because there are too many values to weigh each one: they are averaged over {}",
-                            DisplayDuration(resolution.cell_ms)
+                            DurationMsDisplay(resolution.cell_ms)
                         ));
                     }
                     return Ok(answer);
@@ -111,14 +113,14 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
     ) -> Result<(), StatusError> {
         let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else { return Ok(()) };
         let pushes = self.pushes(selected, profile_type, range, None).await?;
         let timed =
             || pushes.processes.iter().flat_map(|process| &process.periods).filter(|period| period.duration_ns > 0);
         let measured_ms: f64 = timed().map(|period| period.duration_ns as f64 / 1e6).sum();
-        let held_ms: f64 = timed().map(|period| period.held_ms() as f64).sum();
+        let held_ms: f64 = timed().map(|period| period.represented_duration_ms() as f64).sum();
         if measured_ms < held_ms * MEASURED_MIN {
             self.warn(format!(
                 "increase() adds up what the profiles measured, and they cover only {:.0} % of the time: multiply rate() by the \
@@ -135,7 +137,7 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
         resolution: Resolution,
     ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
         let cell_ms = resolution.cell_ms;
@@ -178,7 +180,7 @@ impl ProfileSource<'_> {
         let mut values = Vec::new();
         if !has_totals {
             let group_by: BTreeSet<_> = names.iter().chain(&keys).cloned().collect();
-            let cells = LoadRequest { bucket_ms: cell_ms, ..load.clone() };
+            let cells = SampleLoadRequest { bucket_ms: cell_ms, ..load.clone() };
             values = self.read(selected, &cells, selection, &Vec::from_iter(group_by)).await?;
         }
 
@@ -233,7 +235,7 @@ struct Weighing {
 
 /// A set of processes that are read as one sum, and the values that they contribute to a series. Each value is stamped with the end of its
 /// time bucket.
-type Contribution<'a> = (&'a Cohort, Arc<[Point]>);
+type Contribution<'a> = (&'a Cohort, Arc<[TimedValue]>);
 
 impl Weighing {
     fn series(
@@ -270,10 +272,10 @@ impl Weighing {
             let cells = parts.iter().flat_map(|(cohort, points)| points.iter().map(move |point| (*cohort, *point)));
             let points = windows.amounts(cells);
             samples += points.len();
-            check_samples(samples, self.samples_max)?;
+            check_sample_limit(samples, self.samples_max)?;
             if !points.is_empty() {
                 let name = Some(Arc::clone(&name));
-                all.push(RangeSeries { name, labels, points: points.into(), layout: PointLayout::WindowAmounts });
+                all.push(RangeSeries { name, labels, points: points.into(), layout: WindowPointRule::WindowAmounts });
             }
         }
         Ok(all)
@@ -281,9 +283,9 @@ impl Weighing {
 
     /// Returns the totals of a process's profiles as points. Totals other than 0 are included only if `has_totals` is set, because the
     /// samples provide them otherwise. Totals of 0 are included so that an idle process gets the rate 0.
-    fn totals(&self, pushes: &Pushes, process: &Process) -> Arc<[Point]> {
+    fn totals(&self, pushes: &Pushes, process: &ProcessPushes) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
-        let is_needed = |period: &&ActivePeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
+        let is_needed = |period: &&PushPeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
         let periods = process.periods.iter().filter(is_needed);
         periods.map(|period| (cell_end(period.first_ms, self.cell_ms), period.sum as f64)).collect()
     }
@@ -291,7 +293,7 @@ impl Weighing {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{LabelProjection, SampleUsage, Steps};
+    use flamelake_promql::{EvaluationTimes, LabelProjection, SampleUsage};
 
     use super::*;
 
@@ -306,13 +308,13 @@ mod tests {
             (30 * DAY, HOUR_MS, HOUR_MS, [15 * MINUTE_MS, HOUR_MS]),
             (30 * DAY, HOUR_MS, 5 * MINUTE_MS, [5 * MINUTE_MS, HOUR_MS]),
         ] {
-            let load = LoadRequest {
+            let load = SampleLoadRequest {
                 matchers: Vec::new(),
                 labels: LabelProjection::All,
                 after: -window,
                 until: length,
                 bucket_ms: 1,
-                ends: Steps::new(0, length, step),
+                ends: EvaluationTimes::new(0, length, step),
                 usage: SampleUsage::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
-use flamelake_promql::{LabelProjection, LoadRequest, Point, PointLayout, Presence, RangeSeries, check_samples};
+use flamelake_promql::{
+    LabelProjection, RangeSeries, SampleLoadRequest, SeriesExistence, TimedValue, WindowPointRule, check_sample_limit,
+};
 
 use super::ProfileSource;
 use super::pushes::Pushes;
@@ -22,9 +24,9 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
-        let single = LoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
+        let single = SampleLoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
             // There are too many samples to read them one by one. Read their sums instead, and add no zeros. This query only adds up the
             // samples, so the result is the same.
@@ -39,7 +41,7 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
-        load: &LoadRequest,
+        load: &SampleLoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         // Read the push times before the values. In the other order, a push that arrives in between would seem to have no values, and would
@@ -97,13 +99,13 @@ impl Filling {
             {
                 let name = Some(Arc::clone(&name));
                 let labels = labels.clone();
-                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: PointLayout::Samples });
+                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: WindowPointRule::Samples });
             }
             for one in &series {
                 let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
                 let filled = self.fill_series(one, &times, unless);
                 samples += filled.points.len();
-                check_samples(samples, self.samples_max)?;
+                check_sample_limit(samples, self.samples_max)?;
                 all.push(filled);
             }
         }
@@ -129,24 +131,24 @@ impl Filling {
     }
 
     /// Adds a zero at each time in `pushes` at which `series` has no sample. If `unless` is set, the series also exists in every window
-    /// that contains none of these times ([`Presence::unless`]).
+    /// that contains none of these times ([`SeriesExistence::unless`]).
     fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
-        let presence = Presence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
+        let presence = SeriesExistence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
         // rarely seen functions small.
         let is_needed = |at: i64| {
             self.in_subquery
                 || presence.unless.is_some()
-                || presence.covers(at - self.window_ms, at + self.window_ms - 1)
+                || presence.exists_in_window(at - self.window_ms, at + self.window_ms - 1)
         };
         let absent = pushes.iter().filter(|at| presence.observed.binary_search(at).is_err() && is_needed(**at));
-        let mut points: Vec<Point> = absent.map(|at| (*at, 0.0)).collect();
+        let mut points: Vec<TimedValue> = absent.map(|at| (*at, 0.0)).collect();
         if points.is_empty() {
             return series.clone();
         }
         points.extend_from_slice(&series.points);
         points.sort_by_key(|(at, _)| *at);
-        let layout = if self.in_subquery { PointLayout::Samples } else { PointLayout::Filled(presence) };
+        let layout = if self.in_subquery { WindowPointRule::Samples } else { WindowPointRule::Filled(presence) };
         RangeSeries { points: points.into(), layout, ..series.clone() }
     }
 }

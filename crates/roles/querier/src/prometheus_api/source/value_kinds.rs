@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_analysis::reading::Measure;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{ProfileType, StatusError, TimeRange, is_state, label_name};
-use flamelake_promql::{KindRequirement, ValueKind, execution_error};
+use flamelake_model::{ProfileType, StatusError, TimeRange, is_snapshot_type, label_name};
+use flamelake_promql::{ValueKind, ValueKindRequirement, execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
@@ -25,19 +25,20 @@ impl ProfileSource<'_> {
         let selection = selection_of(selected, range);
         let ids = match selection.profile_type.as_ref().map(ToString::to_string) {
             Some(id) => {
-                let ids = selection.selector.admits(label_name::PROFILE_TYPE, &id).then_some(id);
+                let ids = selection.selector.may_match_label(label_name::PROFILE_TYPE, &id).then_some(id);
                 ids.into_iter().collect()
             }
             None => self.type_ids(selection.clone()).await?,
         };
-        let by_name = |id: &str| if is_state(id) { ValueKind::State } else { ValueKind::Amount };
+        let by_name = |id: &str| if is_snapshot_type(id) { ValueKind::State } else { ValueKind::Amount };
         let mut value_kinds: ValueKinds = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
         if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
             return Ok(value_kinds);
         }
         // A few clients declare that their custom profile types hold states, like memory in use. A cheap label query finds the types that
         // may be declared so. Reading the pushes of each type then confirms it.
-        let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
+        let declares =
+            Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
             if let (ValueKind::Amount, true, Ok(kind)) = (*value_kind, declaring.contains(id), ProfileType::parse(id))
@@ -62,9 +63,9 @@ impl ProfileSource<'_> {
 /// require amounts but keep the types with states, because rules written for an earlier release must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
-    demand: KindRequirement,
+    demand: ValueKindRequirement,
 ) -> Result<Option<String>, StatusError> {
-    let KindRequirement { function, value_kind } = demand;
+    let ValueKindRequirement { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
@@ -91,8 +92,8 @@ mod tests {
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = KindRequirement { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = KindRequirement { function: "deriv", value_kind: ValueKind::State };
+        let rate = ValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = ValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());

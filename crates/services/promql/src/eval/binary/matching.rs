@@ -7,7 +7,7 @@ use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 
 use super::apply;
 use crate::ast::{Binary, GroupModifier, Matching, MatchingLabels, Side};
-use crate::values::{Budget, Series, Steps, Vector, VectorBuilder, execution_error};
+use crate::values::{Budget, EvaluationTimes, Series, Vector, VectorBuilder, execution_error};
 
 /// The name and labels on which elements are matched.
 pub(super) type Signature = (Option<Arc<str>>, Labels);
@@ -35,7 +35,7 @@ pub(super) fn match_vectors(
     binary: &Binary,
     left: &[Series],
     right: &[Series],
-    steps: Steps,
+    steps: EvaluationTimes,
 ) -> Result<Vector, StatusError> {
     let swapped = matches!(binary.matching.many, Some(GroupModifier { side: Side::Right, .. }));
     let (many, ones) = if swapped { (right, left) } else { (left, right) };
@@ -90,7 +90,7 @@ pub(super) fn match_vectors(
 impl<'a> OneSide<'a> {
     /// Indexes the series by the labels on which they are matched. Fails if two series have the same matching labels and both have a value
     /// at the same evaluation time.
-    fn new(series: &'a [Series], matching: &Matching, side: &str, steps: Steps) -> Result<Self, StatusError> {
+    fn new(series: &'a [Series], matching: &Matching, side: &str, steps: EvaluationTimes) -> Result<Self, StatusError> {
         let mut by_signature: HashMap<Signature, Vec<Option<usize>>> = HashMap::new();
         for (number, one) in series.iter().enumerate() {
             let signature = signature(one, &matching.labels);

@@ -7,7 +7,7 @@ use flamelake_model::StatusError;
 
 use super::matching::{Signature, signature};
 use crate::ast::{Binary, BinaryOp};
-use crate::values::{Budget, Series, Steps, Vector, VectorBuilder};
+use crate::values::{Budget, EvaluationTimes, Series, Vector, VectorBuilder};
 
 /// Returns the left elements that are kept. `or` adds the right elements that have no match on the left.
 pub(super) fn combine(
@@ -15,7 +15,7 @@ pub(super) fn combine(
     binary: &Binary,
     left: &[Series],
     right: &[Series],
-    steps: Steps,
+    steps: EvaluationTimes,
 ) -> Result<Vector, StatusError> {
     let labels = &binary.matching.labels;
     let there = |series: &[Series]| {

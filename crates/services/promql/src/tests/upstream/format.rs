@@ -6,8 +6,8 @@ use flamelake_model::Labels;
 use flamelake_model::selector::unquote;
 
 use super::super::script::{metric, moment};
-use crate::parse::parse_duration;
-use crate::values::Steps;
+use crate::parse::parse_duration_ms;
+use crate::values::EvaluationTimes;
 
 /// A value in a test file.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -32,12 +32,12 @@ pub(super) enum Expected {
 pub(super) struct Case {
     pub(super) line: usize,
     pub(super) query: String,
-    pub(super) steps: Steps,
+    pub(super) steps: EvaluationTimes,
     pub(super) instant: bool,
     pub(super) expected: Expected,
     pub(super) is_ordered: bool,
     /// Time steps of the expected values. Differs from `steps` if the result is a range vector.
-    pub(super) shown: Steps,
+    pub(super) shown: EvaluationTimes,
 }
 
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub(super) fn read(text: &str) -> Vec<Command> {
             "clear" => commands.push(Command::Clear),
             // The native histograms that `load_with_nhcb` derives from these series are not created.
             "load" | "load_with_nhcb" => {
-                step_ms = parse_duration(rest).expect("a step");
+                step_ms = parse_duration_ms(rest).expect("a step");
                 commands.push(Command::Load(BTreeMap::new()));
             }
             "eval" | "eval_fail" => commands.push(Command::Eval(case(number + 1, first, rest))),
@@ -88,7 +88,7 @@ fn word(text: &str) -> (&str, &str) {
 }
 
 /// Splits off a range such as `from 10s to 1m step 10s`.
-fn range(text: &str) -> (Steps, &str) {
+fn range(text: &str) -> (EvaluationTimes, &str) {
     let mut rest = text;
     let mut next = || {
         let (found, after) = word(rest);
@@ -96,7 +96,7 @@ fn range(text: &str) -> (Steps, &str) {
         found
     };
     let [_, start, _, end, _, step] = std::array::from_fn(|_| next());
-    (Steps::new(moment(start), moment(end), moment(step)), rest)
+    (EvaluationTimes::new(moment(start), moment(end), moment(step)), rest)
 }
 
 fn case(line: usize, command: &str, text: &str) -> Case {
@@ -104,7 +104,7 @@ fn case(line: usize, command: &str, text: &str) -> Case {
     let instant = kind == "instant";
     let (steps, query) = if instant {
         let (at, query) = word(word(rest).1);
-        (Steps::once(moment(at)), query)
+        (EvaluationTimes::single(moment(at)), query)
     } else {
         range(rest)
     };

@@ -1,6 +1,6 @@
 //! Adds up the self values of call paths per function, both without and with the function's callees.
 
-use flamelake_model::top_k::{CallTrie, FunctionFold};
+use flamelake_model::top_k::{CallTrie, FunctionSumCalculator};
 use flamelake_model::tree::Tree;
 use foldhash::HashMap;
 
@@ -41,7 +41,7 @@ impl FunctionTrie {
         let mut owners = Vec::with_capacity(places.len());
         let mut calls = vec![(0, NO_FUNCTION)];
         owners.push((0, NO_FUNCTION));
-        for ((parent, name, _), place) in paths.iter_ids().zip(&places[1..]) {
+        for ((parent, name, _), place) in paths.iter_with_name_ids().zip(&places[1..]) {
             let is_replaced = || place.is_some_and(|(node, _)| contains(&replaced.paths, node as usize));
             let (mut node, mut owner) = owners[parent as usize];
             if let Some((function, _)) = functions[name as usize].filter(|it| it.1 || !is_replaced()) {
@@ -58,7 +58,7 @@ impl FunctionTrie {
         owners.iter_mut().for_each(|(node, _)| *node = nodes[*node as usize].0);
         let mut names = vec![(0, 0); trie.name_count()];
         for (&(node, ()), &(_, function)) in nodes.iter().zip(&calls).skip(1) {
-            names[trie.name_of(node) as usize] = (function, trie.name_of(node));
+            names[trie.name_id_of(node) as usize] = (function, trie.name_id_of(node));
         }
         Self { trie, owners, names, functions: wanted.len() }
     }
@@ -74,9 +74,9 @@ impl FunctionTrie {
             of_nodes.push((node, value));
         }
         of_nodes.sort_unstable_by_key(|(node, _)| *node);
-        let mut fold = FunctionFold::new(&self.trie);
-        fold.run(&of_nodes);
-        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.sums_of(name)[1]);
+        let mut fold = FunctionSumCalculator::new(&self.trie);
+        fold.compute_sums(&of_nodes);
+        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.self_and_total_of(name)[1]);
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()
     }
 }

@@ -5,7 +5,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    CompareOptions, Comparison, ComparisonSetup, Observations, ProcessCost, Row, SLICES_MAX, Table, compare,
+    CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable,
+    ProcessCost, TIME_SLICES_MAX, compare,
 };
 use crate::reading::{Measure, Reading};
 use crate::watch;
@@ -58,7 +59,7 @@ impl SimulatedFleet {
         Self { version, measure: Measure::Rate, seconds: 10.0, stacks, costs }
     }
 
-    fn observe(&self) -> Observations {
+    fn observe(&self) -> ComparedProfileTotals {
         let pods = self.costs.len();
         let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
@@ -81,7 +82,12 @@ impl SimulatedFleet {
             together,
             ..Reading::default()
         };
-        Observations { name: format!("1.{}.0", self.version), reading: Some(reading), processes, filtered_out: 0.0 }
+        ComparedProfileTotals {
+            name: format!("1.{}.0", self.version),
+            reading: Some(reading),
+            processes,
+            filtered_out: 0.0,
+        }
     }
 
     /// Merges the profiles for whose pod and number `is_wanted` is true.
@@ -106,19 +112,23 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &CompareOpti
     let subject = ComparisonSetup {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
-        cost: (fleets[0].measure == Measure::Rate).then_some(watch::Subject::Cpu),
+        cost: (fleets[0].measure == Measure::Rate).then_some(watch::MeasuredResource::Cpu),
         ..ComparisonSetup::default()
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
-    let mut table = Table::new(&trees, subject.usual_sample());
+    let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
     for (side, fleet) in fleets.into_iter().enumerate() {
-        let step = fleet.costs[0].len().div_ceil(SLICES_MAX);
-        for slice in 0..SLICES_MAX {
-            table.add(Row::Slice(side), &[fleet.merge(|_, at| at / step == slice).into()], 1_000_000);
+        let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
+        for slice in 0..TIME_SLICES_MAX {
+            table.add_row(ComparisonRowKind::Slice(side), &[fleet.merge(|_, at| at / step == slice).into()], 1_000_000);
         }
-        for fingerprint in sides[side].sample_processes(&sides[1 - side]) {
-            table.add(Row::Process(side), &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()], 0);
+        for fingerprint in sides[side].choose_processes_to_read(&sides[1 - side]) {
+            table.add_row(
+                ComparisonRowKind::Process(side),
+                &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()],
+                0,
+            );
         }
     }
     compare(sides.each_ref(), &table, &subject, options)

@@ -114,7 +114,7 @@ impl SimulatedRelease {
 
     /// Returns the percentage of releases for which `is_reported` is true.
     fn percent(self, kind: &str, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
-        let releases = flamelake_testkit::rounds(40, 200);
+        let releases = flamelake_testkit::iteration_count(40, 200);
         let count = (0..releases).filter(|seed| is_reported(&self.compare(*seed))).count();
         println!("{kind}: {count} of {releases}");
         100.0 * count as f64 / releases as f64
@@ -122,11 +122,11 @@ impl SimulatedRelease {
 }
 
 fn reports_growth(found: &Comparison) -> bool {
-    found.find_regression(0.0).is_some()
+    found.find_growth_above(0.0).is_some()
 }
 
 fn blames_planted(found: &Comparison) -> bool {
-    found.find_regression(0.0).is_some_and(|regression| regression.function == Some(PLANTED))
+    found.find_growth_above(0.0).is_some_and(|regression| regression.function == Some(PLANTED))
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn exact(version: u64, size: [usize; 2], costs: [f64; 3]) -> SimulatedFleet {
 }
 
 /// Returns what fails the gate: a function, `total`, or nothing.
-fn blame(regression: Option<GateFailure<'_>>) -> &str {
+fn blame(regression: Option<ExcessiveSlowdown<'_>>) -> &str {
     regression.map_or("", |regression| regression.function.unwrap_or("total"))
 }
 
@@ -63,7 +63,7 @@ fn the_gate_fails_for_regressions_only() {
                     [noisy(1, seed, |_, function| before[function]), noisy(2, seed, |_, function| after[function])];
                 let found = compare_fleets(fleets.each_ref(), &options);
                 assert_eq!(
-                    blame(found.find_regression(BOUND)),
+                    blame(found.find_growth_above(BOUND)),
                     expected,
                     "{before:?} {after:?} {seed}: {}",
                     found.summary
@@ -71,7 +71,7 @@ fn the_gate_fails_for_regressions_only() {
             }
             let options = CompareOptions { all_functions: true, ..options };
             let found = compare_fleets([&exact(1, [1, 1], before), &exact(2, [1, 1], after)], &options);
-            assert_eq!(blame(found.find_regression(BOUND)), expected, "{before:?} {after:?}: {}", found.summary);
+            assert_eq!(blame(found.find_growth_above(BOUND)), expected, "{before:?} {after:?}: {}", found.summary);
         }
     }
 }
@@ -100,7 +100,7 @@ fn the_gate_follows_the_verdict_of_an_older_server() {
         let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
         found.release = Some(release);
         found.regressions = None;
-        assert_eq!(blame(found.find_regression(BOUND)), expected, "{}", found.summary);
+        assert_eq!(blame(found.find_growth_above(BOUND)), expected, "{}", found.summary);
     }
 }
 
@@ -137,16 +137,16 @@ fn under_the_same_load_periodic_jobs_and_phases_count() {
         };
         for seed in 0..10 {
             let found = compare_fleets([&noisy(1, seed, steady), &noisy(2, seed, job)], &SAME_LOAD);
-            assert_eq!(blame(found.find_regression(BOUND)), "log", "{period} {seed}: {}", found.summary);
+            assert_eq!(blame(found.find_growth_above(BOUND)), "log", "{period} {seed}: {}", found.summary);
             let found = compare_fleets([&noisy(1, seed, job), &noisy(2, seed, job)], &SAME_LOAD);
-            assert_eq!(blame(found.find_regression(BOUND)), "", "{period} {seed}: {}", found.summary);
+            assert_eq!(blame(found.find_growth_above(BOUND)), "", "{period} {seed}: {}", found.summary);
         }
     }
     let phases = |factor: f64| {
         move |at: usize, function: usize| if at / 14 == function { [1.0, factor, 1.0][function] } else { 0.0 }
     };
     let found = compare_fleets([&noisy(1, 0, phases(1.0)), &noisy(2, 0, phases(1.2))], &SAME_LOAD);
-    assert_eq!(blame(found.find_regression(BOUND)), "encode", "{}", found.summary);
+    assert_eq!(blame(found.find_growth_above(BOUND)), "encode", "{}", found.summary);
 }
 
 #[test]
@@ -158,14 +158,14 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
         SimulatedFleet::flat(version, &names, [3, 10], |pod, _, _| 0.01 * (version * (1 + 3 * pod as u64)) as f64)
     };
     let found = compare_fleets([&fleet(1), &fleet(2)], &SAME_LOAD);
-    assert_eq!(blame(found.find_regression(BOUND)), "total", "{}", found.summary);
+    assert_eq!(blame(found.find_growth_above(BOUND)), "total", "{}", found.summary);
     assert!(found.summary.starts_with("Total +100 %. For the same load, 1.2.0 costs 100 % more"), "{}", found.summary);
 }
 
 #[test]
 fn a_run_that_takes_longer_costs_more() {
     // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
-    let run = |seconds: i64| Observations {
+    let run = |seconds: i64| ComparedProfileTotals {
         reading: Some(crate::reading::Reading {
             sum: seconds * 1_000_000_000,
             profiles: 1,
@@ -175,14 +175,14 @@ fn a_run_that_takes_longer_costs_more() {
             ..Default::default()
         }),
         processes: vec![ProcessCost::default()],
-        ..Observations::default()
+        ..ComparedProfileTotals::default()
     };
     let subject =
         ComparisonSetup { unit: "nanoseconds".to_owned(), has_two_selections: true, ..ComparisonSetup::default() };
-    let table = Table::new(&Default::default(), 1.0);
+    let table = ComparisonTable::new(&Default::default(), 1.0);
     let found = compare([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
-    assert_eq!((blame(found.find_regression(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
+    assert_eq!((blame(found.find_growth_above(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
     assert_eq!(compare([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change, Some(0.0));
 }
 
@@ -221,10 +221,10 @@ fn a_side_without_cost_gives_finite_numbers() {
     for options in [OPTIONS, SAME_LOAD].map(|options| CompareOptions { all_functions: true, ..options }) {
         let found = compare_fleets([&idle, &busy], &options);
         assert_eq!(found.summary, "Total 0 cores before, 1.00 cores after.");
-        assert_eq!(blame(found.find_regression(BOUND)), "parse");
+        assert_eq!(blame(found.find_growth_above(BOUND)), "parse");
         let found = compare_fleets([&busy, &idle], &options);
         assert!(
-            found.summary.starts_with("Total −100 %.") && found.find_regression(0.0).is_none(),
+            found.summary.starts_with("Total −100 %.") && found.find_growth_above(0.0).is_none(),
             "{}",
             found.summary
         );
@@ -246,7 +246,7 @@ fn the_functions_of_a_small_kind_speak_for_each_other_but_not_for_themselves() {
     };
     for (grown, expected) in [(5, ""), (1, "f00")] {
         let found = compare_fleets([&fleet(1, 0), &fleet(2, grown)], &OPTIONS);
-        assert_eq!(blame(found.find_regression(0.0)), expected, "{}", found.summary);
+        assert_eq!(blame(found.find_growth_above(0.0)), expected, "{}", found.summary);
     }
 }
 
@@ -270,7 +270,7 @@ fn moved_lines_and_the_profiler_do_not_fail_the_gate() {
         fleet
     };
     let found = compare_fleets([&fleet(1), &fleet(2)], &OPTIONS);
-    assert_eq!((found.tested, found.changed_count, found.find_regression(0.0)), (3, 0, None));
+    assert_eq!((found.tested, found.changed_count, found.find_growth_above(0.0)), (3, 0, None));
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn growth_in_many_callees_has_one_function_and_one_amount() {
         "{}",
         own.summary
     );
-    assert_eq!(blame(own.find_regression(BOUND)), "main.check");
+    assert_eq!(blame(own.find_growth_above(BOUND)), "main.check");
     let total = compare_fleets([&fleet(1), &fleet(2)], &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
     assert_eq!((&*total.changed[0].function, &*total.changed[0].same_work.text), ("main.check", "+0.240 cores"));
 }
@@ -301,7 +301,7 @@ fn work_that_nothing_supports_is_unknown_and_excuses_nothing() {
     assert_eq!((found.work, found.work_change, found.same_work_change), (None, None, None), "{}", found.summary);
     let start = "Total +100 %. The change of work is unknown, because too few functions changed alike. The largest growth is in ";
     assert!(found.summary.starts_with(start) && found.summary.contains("as measured"), "{}", found.summary);
-    assert_eq!(found.decide(BOUND).name(), "cannot tell");
+    assert_eq!(found.check_growth_limit(BOUND).name(), "cannot tell");
 }
 
 #[test]
@@ -322,7 +322,12 @@ fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
     };
     let found = compare_fleets([&fleet(1, [0.4, 0.3, 0.3, 0.0]), &fleet(2, [0.2, 0.3, 0.3, 0.2])], &OPTIONS);
     assert_eq!(found.excused[0], Excused { function: "store".to_owned(), objection: Objection::Moved });
-    assert_eq!(found.decide(BOUND).name(), "not slower", "{}", found.state_outcome(BOUND, str::to_owned));
+    assert_eq!(
+        found.check_growth_limit(BOUND).name(),
+        "not slower",
+        "{}",
+        found.describe_growth_check(BOUND, str::to_owned)
+    );
 }
 
 #[test]
@@ -357,11 +362,11 @@ fn a_large_caller_leads_if_its_whole_library_call_grew_and_not_if_an_inner_part_
     let compare_with = |costs| compare_fleets([&build(1, [1.0, 1.0]), &build(2, costs)], &SAME_LOAD);
 
     let whole = compare_with([2.0, 2.0]);
-    assert_eq!(blame(whole.find_regression(BOUND)), "main.order", "{}", whole.summary);
+    assert_eq!(blame(whole.find_growth_above(BOUND)), "main.order", "{}", whole.summary);
     assert!(whole.summary.contains("most of that is in crypto/sha1.Sum"), "{}", whole.summary);
 
     let inner = compare_with([4.0, 1.0]);
-    assert_eq!(blame(inner.find_regression(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
+    assert_eq!(blame(inner.find_growth_above(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
     assert!(inner.summary.contains("a small part of a library call in main.order"), "{}", inner.summary);
 }
 
@@ -382,5 +387,5 @@ fn a_library_function_that_grew_for_two_similar_callers_is_named_itself() {
         fleet
     };
     let found = compare_fleets([&build(1), &build(2)], &SAME_LOAD);
-    assert_eq!(blame(found.find_regression(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
+    assert_eq!(blame(found.find_growth_above(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
 }

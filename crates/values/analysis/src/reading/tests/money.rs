@@ -1,30 +1,36 @@
 //! Tests two situations that could falsify a cost: sampling rules that drop profiles, and two profilers that measure
 //! one process.
 
-use flamelake_model::coverage::join_summaries;
+use flamelake_model::coverage::merge_adjacent_summaries;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> Readings {
+fn read_processes(processes: Vec<ProcessPushCoverage>, seconds: i64) -> Readings {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
-    let steps = Steps::new(range, None);
-    let scope = ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() };
-    Readings::new(vec![Coverage { processes, ..Coverage::new(steps.cell_ms()) }], scope)
+    let steps = TimeSteps::new(range, None);
+    let scope =
+        ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabelNames::default() };
+    Readings::new(vec![PushCoverage { processes, ..PushCoverage::new(steps.summary_interval_ms()) }], scope)
 }
 
 /// Builds a process that uses one core, with profiles of `duration` seconds that begin at the given `seconds`.
-fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, share: Option<f64>) -> ProcessCoverage {
+fn one_core(
+    labels: &str,
+    duration: i64,
+    seconds: impl Iterator<Item = i64>,
+    share: Option<f64>,
+) -> ProcessPushCoverage {
     let mut summaries: Vec<PushSummary> =
         seconds.map(|at| PushSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
-    join_summaries(&mut summaries, 60_000);
+    merge_adjacent_summaries(&mut summaries, 60_000);
     let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessCoverage { labels, summaries, groups: vec![GroupSums { group: vec![annotation], sums }] }
+    ProcessPushCoverage { labels, summaries, groups: vec![GroupSumsByPushSummary { group: vec![annotation], sums }] }
 }
 
 #[test]

@@ -54,18 +54,18 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)>
 }
 
 pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, Leak)> {
-    let Ok(plan) = LeakPlan::new(&storage.fleet(1.0), Subject::Memory) else { return Vec::new() };
-    let sites = |(part, pushes): &(ProfileSelection, u64)| find_sites(&storage.tree(part), *pushes);
+    let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
+    let sites = |(part, pushes): &(ProfileSelection, u64)| find_leak_sites(&storage.tree(part), *pushes);
     let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
     let judge = |function: String| {
         let sum =
             |it: &Profile| it.stacks.iter().filter(|(stack, _)| stack.contains(&function)).map(|it| it.1 as f64).sum();
         let sums: Vec<_> =
             plan.processes.iter().map(|part| storage.select(part).map(|it| (it.cell, sum(it))).collect()).collect();
-        let LeakVerdict::Leaks(leak) = plan.judge(&sums) else { return None };
+        let LeakVerdict::Leaks(leak) = plan.check_function_for_leak(&sums) else { return None };
         Some((function, *leak))
     };
-    plan.choose_suspects(&probes).into_iter().filter_map(judge).collect()
+    plan.choose_possibly_leaking_functions(&probes).into_iter().filter_map(judge).collect()
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn a_leak_has_its_rate_and_its_restarts() {
     assert!((leak.per_hour / per_hour - 1.0).abs() < 0.06, "{leak:?}");
     assert!((8..=9).contains(&leak.restarts.len()), "{leak:?}");
     assert!(
-        leak.describe(Subject::Memory, &function)
+        leak.describe(MeasuredResource::Memory, &function)
             .ends_with(&format!("more per pod each hour in {SITE}, in 3 of 3 pods"))
     );
 }

@@ -25,7 +25,7 @@ fn release(old: &str, new: &str) -> (Rollout, Vec<String>) {
         }
     }
     let RegressionSearch { mut rollouts, regressions, .. } = search(&storage, cell, Vec::new());
-    (rollouts.pop().unwrap(), regressions.iter().map(|it| it.describe(Subject::Cpu, 1.0).1).collect())
+    (rollouts.pop().unwrap(), regressions.iter().map(|it| it.describe(MeasuredResource::Cpu, 1.0).1).collect())
 }
 
 #[test]

@@ -58,11 +58,14 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 /// Judges all versions, and looks for changes in all profiles.
 pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> RegressionSearch {
     let fleet = storage.fleet(600.0);
-    let span = TimeSpan::new(0, now_cell * CELL_MS);
-    let due =
-        fleet.processes.iter().map(|it| (fleet.version_of(it).to_owned(), name_environment(&it.labels))).collect();
+    let span = TimeSpan::new(0, now_cell * USAGE_INTERVAL_MS);
+    let due = fleet
+        .processes
+        .iter()
+        .map(|it| (fleet.version_of(it).to_owned(), environment_name_from_labels(&it.labels)))
+        .collect();
     let mut search = RegressionSearch {
-        subject: Subject::Cpu,
+        subject: MeasuredResource::Cpu,
         span,
         due,
         may_wait: true,
@@ -130,12 +133,15 @@ fn regressions_are_led_by_their_function() {
 #[test]
 fn the_size_is_measured_and_goes_away_with_the_cost() {
     let lasting = lead(1, 6, 30_000.0, |stack, _, _| scale(stack, stack == TARGET, 2.0)).unwrap();
-    let (growth, _) = lasting.describe(Subject::Cpu, 1.0);
+    let (growth, _) = lasting.describe(MeasuredResource::Cpu, 1.0);
     assert!(lasting.is_open() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
     let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
     assert!(!gone.is_open(), "{gone:?}");
     let growth = CostGrowth { actual: 1.3, expected: 1.0 };
-    assert_eq!(growth.describe(Subject::Cpu, "0.130 cores"), "costs 30 % more for the same work, +0.130 cores");
+    assert_eq!(
+        growth.describe(MeasuredResource::Cpu, "0.130 cores"),
+        "costs 30 % more for the same work, +0.130 cores"
+    );
 }
 
 #[test]
@@ -170,7 +176,7 @@ fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
     }
     let (_, sides) = rollout(&storage, CELLS).compared.unwrap();
     assert_eq!(sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
-    assert!(sides[0].span.within(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
+    assert!(sides[0].span.intersect_with(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn varint(mut number: u64) -> Vec<u8> {
     out
 }
 
-fn written(samples: &[Vec<u8>]) -> RawExport {
+fn written(samples: &[Vec<u8>]) -> UndecodedExportRequest {
     let value_type = |kind, unit| [number(1, kind), number(2, unit)].concat();
     let mut profile = vec![bytes(1, &value_type(1, 2)), moment(3, 5), number(4, 6), bytes(5, &value_type(3, 4))];
     profile.push(number(6, 10));
@@ -36,7 +36,7 @@ fn written(samples: &[Vec<u8>]) -> RawExport {
 }
 
 /// Formats only the samples of the first series.
-fn samples(raw: &RawExport) -> String {
+fn samples(raw: &UndecodedExportRequest) -> String {
     converted(raw)[0].rsplit(" | ").next().unwrap().to_owned()
 }
 
@@ -64,7 +64,7 @@ fn old_locations_need_not_be_packed_either() {
         bytes(6, &value_type(3, 4)),
         number(7, 10),
     ];
-    let RawExport { dictionary, .. } = of_1_7();
+    let UndecodedExportRequest { dictionary, .. } = of_1_7();
     let raw = raw(dictionary.unwrap().to_vec(), vec![profile.concat()]);
     assert_eq!(samples(&raw), "main;work 20");
 }
@@ -86,7 +86,7 @@ fn all_values_of_a_sample_count() {
 }
 
 /// A JSON request with one sample, which has the value 2 and the stack `main;work`.
-fn in_json(resource: &serde_json::Value, change: impl FnOnce(&mut serde_json::Value)) -> RawExport {
+fn in_json(resource: &serde_json::Value, change: impl FnOnce(&mut serde_json::Value)) -> UndecodedExportRequest {
     let mut request = json!({
         "resourceProfiles": [{
             "resource": { "attributes": resource },

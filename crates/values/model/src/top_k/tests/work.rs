@@ -48,16 +48,16 @@ fn count_work(fleet: Fleet) -> usize {
         members[day % MEMBERS].push(SourceTree::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(WholeTrees { bytes_max: fleet.offer_bytes, ..WholeTrees::default() });
-    let mut demand = Demand::first(MAX_NODES);
+    let offer = Some(CompleteTreeConditions { bytes_max: fleet.offer_bytes, ..CompleteTreeConditions::default() });
+    let mut demand = TopKRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
     for _ in 0..3 {
         let mut all = TreeSet::default();
         for trees in &members {
-            let mut own = TreeSet::new(Demand { whole: offer.clone(), ..demand.clone() });
+            let mut own = TreeSet::new(TopKRequest { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
-            let received = match own.prune() {
+            let received = match own.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => vec![SourceTree::from(&top)],
                 PrunedTreeSet::Trees(trees, _) => trees,
                 PrunedTreeSet::Whole(_) => panic!("{fleet:?} was merged by name"),

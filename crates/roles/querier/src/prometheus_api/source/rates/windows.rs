@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::reading::{ActivePeriod, Process};
+use flamelake_analysis::reading::{ProcessPushes, PushPeriod};
 use flamelake_model::label_name;
-use flamelake_promql::{Point, Steps};
+use flamelake_promql::{EvaluationTimes, TimedValue};
 
 /// How long after its end a profile may arrive before its process counts as stopped.
 const DELIVERY_MS: i64 = 15_000;
@@ -37,10 +37,10 @@ struct Span {
 }
 
 impl Span {
-    fn of(period: &ActivePeriod) -> Self {
-        let ActivePeriod { first_ms, last_ms, sum, .. } = *period;
+    fn of(period: &PushPeriod) -> Self {
+        let PushPeriod { first_ms, last_ms, sum, .. } = *period;
         // Profiles without a duration count in full at their own times.
-        let is_timed = period.held_ms() > 0;
+        let is_timed = period.represented_duration_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
         // Profile durations are whole nanoseconds. Rounding to nanoseconds removes the floating-point error of `weight`, so that a rate of
         // exactly 1 does not become 0.999….
@@ -84,13 +84,13 @@ impl Spans {
     /// Builds the spans of all processes. A profile arrives only after it ends, so every graph would drop near the present. To avoid that,
     /// a process keeps its last rate until its next profile is overdue. This does not apply to a process with a single profile, or once a
     /// new process of the service has replaced it.
-    pub(super) fn new(processes: &[Process], now_ms: i64) -> Self {
+    pub(super) fn new(processes: &[ProcessPushes], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
             *newest = process.periods.first().map_or(*newest, |period| period.first_ms.max(*newest));
         }
-        let spans = |process: &Process| {
+        let spans = |process: &ProcessPushes| {
             let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
             if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
                 let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
@@ -132,7 +132,7 @@ impl Spans {
     }
 }
 
-fn service_of(process: &Process) -> &str {
+fn service_of(process: &ProcessPushes) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
@@ -206,7 +206,7 @@ impl Windows {
     ///
     /// A window that begins before its first profile is shifted to begin with that profile, if its profiles are long enough to fill it. So
     /// five one-minute profiles give their full rate in a five-minute window, wherever the first one begins.
-    pub(super) fn new(ends: Steps, window_ms: i64, spans: &Spans) -> Self {
+    pub(super) fn new(ends: EvaluationTimes, window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
         let start_of = |end: i64| {
@@ -235,7 +235,7 @@ impl Windows {
 
     /// Returns the evaluation time and the amount of each window into which any value falls. The timestamp of an input value only
     /// identifies its time bucket.
-    pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, Point)>) -> Vec<Point> {
+    pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, TimedValue)>) -> Vec<TimedValue> {
         // For each window boundary in `edges`: the amount since the previous boundary, and how many parts of values have contributed to it.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
         for (cohort, (time_ms, value)) in values {
@@ -273,9 +273,9 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::reading::{self, ReadingScope, Readings};
-    use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
-    use flamelake_model::process::SampleLabels;
+    use flamelake_analysis::reading::{self, ReadingQueryParams, Readings};
+    use flamelake_model::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushSummary};
+    use flamelake_model::process::SampleLabelNames;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
     use super::*;
@@ -284,27 +284,37 @@ mod tests {
     const LATER: i64 = 100_000;
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
-    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessCoverage {
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessPushCoverage {
         let summaries = (start..end)
             .step_by(interval as usize)
             .map(|at| PushSummary::from_push(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<PushSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessCoverage { labels: Labels::default(), summaries, groups: vec![GroupSums { group: Vec::new(), sums }] }
+        ProcessPushCoverage {
+            labels: Labels::default(),
+            summaries,
+            groups: vec![GroupSumsByPushSummary { group: Vec::new(), sums }],
+        }
     }
 
-    fn read_coverage(processes: &[ProcessCoverage]) -> Readings {
-        let scope = ReadingScope {
+    fn read_coverage(processes: &[ProcessPushCoverage]) -> Readings {
+        let scope = ReadingQueryParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
-            steps: reading::Steps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
+            steps: reading::TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
-            sample_labels: SampleLabels::default(),
+            sample_labels: SampleLabelNames::default(),
         };
-        Readings::new(vec![Coverage { processes: processes.to_vec(), ..Coverage::new(1) }], scope)
+        Readings::new(vec![PushCoverage { processes: processes.to_vec(), ..PushCoverage::new(1) }], scope)
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
-    fn rates(processes: &[ProcessCoverage], ends: Steps, window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
+    fn rates(
+        processes: &[ProcessPushCoverage],
+        ends: EvaluationTimes,
+        window: i64,
+        now: i64,
+        cell_ms: i64,
+    ) -> Vec<f64> {
         let readings = read_coverage(processes);
         let processes = readings.processes();
         let spans = Spans::new(processes, now * 1000);
@@ -318,13 +328,13 @@ mod tests {
         amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
     }
 
-    fn rate(processes: &[ProcessCoverage], end: i64, window: i64, now: i64) -> Option<f64> {
-        rates(processes, Steps::once(end * 1000), window, now, 1).first().copied()
+    fn rate(processes: &[ProcessPushCoverage], end: i64, window: i64, now: i64) -> Option<f64> {
+        rates(processes, EvaluationTimes::single(end * 1000), window, now, 1).first().copied()
     }
 
     #[test]
     fn every_rhythm_gives_the_same_rate_in_every_window() {
-        let ends = Steps::new(400_000, 1_200_000, 7001);
+        let ends = EvaluationTimes::new(400_000, 1_200_000, 7001);
         for (interval, duration) in [(10, 10), (15, 15), (60, 60), (60, 10), (15, 5)] {
             for window in [1, 47, 90, 300] {
                 let found = rates(&[process(0, 1200, interval, duration)], ends, window, LATER, 1);
@@ -337,7 +347,7 @@ mod tests {
     fn processes_that_follow_each_other_add_up() {
         let old = process(0, 630, 10, 10);
         let new = process(630, 1230, 60, 10);
-        let ends = Steps::new(300_000, 1_200_000, 5000);
+        let ends = EvaluationTimes::new(300_000, 1_200_000, 5000);
         assert_eq!(rates(&[old.clone(), new], ends, 300, LATER, 1), vec![1.0; ends.count]);
         let old = [old];
         assert_eq!([900, 930].map(|end| rate(&old, end, 300, LATER)), [Some(0.1), None]);
@@ -370,7 +380,8 @@ mod tests {
     fn a_large_cohort_keeps_the_rate_of_its_members() {
         let fleet: Vec<_> = (0..40).map(|pod| process(pod, 3600, 60, if pod % 2 == 0 { 60 } else { 10 })).collect();
         for (members, cell_ms) in [(40, 60_000), (40, 300_000), (4, 300_000), (2, 300_000)] {
-            let found = rates(&fleet[..members], Steps::new(1_500_000, 2_100_000, 13_000), 300, LATER, cell_ms);
+            let found =
+                rates(&fleet[..members], EvaluationTimes::new(1_500_000, 2_100_000, 13_000), 300, LATER, cell_ms);
             let is_true = |rate: &f64| (rate - members as f64).abs() < 1e-6;
             assert!(found.len() == 47 && found.iter().all(is_true), "{members} in {cell_ms}: {found:?}");
         }
