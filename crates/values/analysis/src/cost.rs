@@ -13,15 +13,15 @@ use crate::report::Amount;
 pub struct Cost {
     /// The sum of the stored values. It wraps around on overflow.
     pub sum: i64,
-    /// The cost as a rate or an average. Each stored value is multiplied by the weight of its profile, which converts it to that unit, and
-    /// the products are summed.
+    /// The cost as a rate or an average, such as cores. It is the sum of the stored values, each multiplied by the weight of its profile.
+    /// The weight is the factor that converts a stored value to that rate or average.
     pub value: f64,
 }
 
 impl Cost {
-    /// Creates the cost of samples whose profiles all have the weight `weight`.
-    pub fn from_sum_and_weight(sum: i64, weight: f64) -> Self {
-        Self { sum, value: sum as f64 * weight }
+    /// Creates the cost of samples whose profiles all have the weight `profile_weight`.
+    pub fn from_sum_and_weight(sum: i64, profile_weight: f64) -> Self {
+        Self { sum, value: sum as f64 * profile_weight }
     }
 
     /// Whether the samples cost nothing.
@@ -29,9 +29,9 @@ impl Cost {
         self.sum == 0 && self.value == 0.0
     }
 
-    /// Converts the cost to an [`Amount`], which includes its share of `total`.
-    pub fn to_amount(self, total: &Reading) -> Amount {
-        Amount::new(self.sum, self.value, total)
+    /// Converts the cost to an [`Amount`], which includes its share of `total_cost`.
+    pub fn to_amount(self, total_cost: &Reading) -> Amount {
+        Amount::new(self.sum, self.value, total_cost)
     }
 }
 
@@ -61,11 +61,11 @@ pub struct SelfAndTotalCost {
 }
 
 impl SelfAndTotalCost {
-    /// Creates the costs of a function in profiles that all have the weight `weight`.
-    pub fn from_point(point: &FunctionPoint, weight: f64) -> Self {
+    /// Creates the costs of a function in profiles that all have the weight `profile_weight`.
+    pub fn from_point(point: &FunctionPoint, profile_weight: f64) -> Self {
         Self {
-            own: Cost::from_sum_and_weight(point.self_value, weight),
-            total: Cost::from_sum_and_weight(point.total, weight),
+            own: Cost::from_sum_and_weight(point.self_value, profile_weight),
+            total: Cost::from_sum_and_weight(point.total, profile_weight),
         }
     }
 }

@@ -29,10 +29,10 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// All kinds.
+    /// All categories of finding.
     pub const ALL: [Self; 4] = [Self::Regression, Self::Leak, Self::Outlier, Self::Advice];
 
-    /// The name in JSON and in metrics.
+    /// Returns the name of the category as it appears in JSON and in metrics, such as `regression`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Regression => "regression",
@@ -80,7 +80,8 @@ pub struct Finding {
     pub labels: BTreeMap<String, String>,
     /// The function that best explains the finding. Empty if the cost of all code grew evenly.
     pub function: String,
-    /// Further functions: those that explain the rest of a regression, or the callers of known waste.
+    /// The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the
+    /// wasteful code.
     pub other_functions: Vec<String>,
     /// For an outlier, the name of the process.
     pub process: String,
@@ -90,7 +91,7 @@ pub struct Finding {
     pub title: String,
     /// One sentence of plain text that contains `function`. It does not contain the title, a time or a price.
     pub summary: String,
-    /// For known waste, how to fix it.
+    /// How to fix the problem, if it matches a known pattern of wasted CPU time.
     pub remedy: String,
     /// For advice, the details of the waste.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +115,7 @@ pub struct Finding {
     pub seen_ms: i64,
     /// When the server created the finding.
     pub found_ms: i64,
-    /// When the cost went away.
+    /// When the additional cost that the finding reports disappeared from the profiles.
     pub resolved_ms: Option<i64>,
     /// The queries that show the problem.
     pub evidence: Evidence,
@@ -123,6 +124,7 @@ pub struct Finding {
 /// The selectors and time ranges with which a client can display a finding. They apply to the finding's `profile_type`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Evidence")]
 pub struct Evidence {
     /// The profiles without the problem: the version before a regression, the early part of a leak, or the peers of an outlier. Advice and
     /// blocked goroutines have no baseline.
@@ -145,22 +147,24 @@ pub struct Evidence {
 /// The profiles of a selector in a time range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Scope")]
 pub struct Scope {
     /// A display name for these profiles, such as `1.41.0`, `early` or `peers`.
     pub name: String,
     /// A label selector, such as `{service_name="checkout",version="1.42.0"}`.
     pub selector: String,
-    /// Start of the range.
+    /// The start of the time range, in Unix milliseconds.
     pub from_ms: i64,
-    /// End of the range.
+    /// The end of the time range, in Unix milliseconds.
     pub until_ms: i64,
 }
 
 /// A restart of a process, inferred from a sudden drop in its memory or goroutines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Restart")]
 pub struct Restart {
-    /// The values of the evidence's `process_labels`, joined by `/`.
+    /// The name of the process that restarted. It consists of the values of the labels in `process_labels`, joined by `/`.
     pub process: String,
     /// When the process restarted.
     pub at_ms: i64,
@@ -174,7 +178,7 @@ pub struct FindingList {
     pub findings: Vec<Finding>,
     /// Number of matching findings before the limit was applied.
     pub total: usize,
-    /// What the server has checked.
+    /// How many services and releases the server has checked for findings so far.
     pub checked: Checked,
     /// A sentence that states the prices assumed for `cost_per_year`.
     pub price_note: String,
@@ -186,6 +190,7 @@ pub struct FindingList {
 /// yet".
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Checked")]
 pub struct Checked {
     /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
@@ -193,15 +198,15 @@ pub struct Checked {
     pub until_ms: Option<i64>,
     /// Number of services that the server checks for findings in the background.
     pub services: usize,
-    /// Number of watched services that have a version label.
+    /// Number of services that are checked in the background and have a version label.
     pub services_with_versions: usize,
-    /// Number of watched services that have profiles of memory in use or of goroutines.
+    /// Number of services that are checked in the background and have profiles of memory in use or of goroutines.
     pub services_with_memory: usize,
     /// Number of releases of the last seven days that passed or failed.
     pub releases_judged: usize,
     /// Number of releases of the last seven days that could not be judged.
     pub releases_not_judged: usize,
-    /// Number of releases that have not run for long enough to pass.
+    /// Number of releases whose verdict is pending, because they have not yet run for long enough.
     pub releases_too_early: usize,
     /// When all releases in `releases_too_early` will have run for long enough.
     pub releases_ready_ms: Option<i64>,
@@ -220,9 +225,10 @@ pub struct Checked {
 /// The result of checking a release for regressions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "Verdict")]
 pub enum Verdict {
-    /// The release has too few profiles so far. The other verdicts change only if the time range is checked again, or if the release is
-    /// deployed to another environment.
+    /// The release does not have enough profiles for a verdict yet. This is the only provisional verdict. Any other verdict changes only if
+    /// the time range is checked again, or if the release reaches another environment.
     #[default]
     Pending,
     /// No function costs clearly more than before, after correcting for more or fewer requests.
@@ -252,8 +258,8 @@ pub struct EnvironmentVerdict {
     pub verdict: Verdict,
     /// A sentence that explains the verdict, as in [`Release::reason`].
     pub reason: String,
-    /// For a release that passed, the smallest regression that would have been detected in most functions, as a
-    /// fraction of the service's cost.
+    /// How sensitive the check was, if the release passed. It is the smallest regression that would have been detected in most functions,
+    /// as a fraction of the service's cost.
     pub detectable: Option<f64>,
 }
 

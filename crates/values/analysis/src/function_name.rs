@@ -1,23 +1,23 @@
 //! Finds the functions that match a partial name typed by a user.
 
-/// Returns the names that `text` may refer to, in their given order. The first of these rules that matches anything decides:
+/// Returns the names that `partial_name` may refer to, in their given order. The first of these rules that matches anything decides:
 ///
 /// 1. The name equals the text.
 /// 2. The name ends with the text, as defined by [`ends_with_name_segment`].
 /// 3. The name contains the text, ignoring case.
-pub fn find_best_matching_names<'a>(names: &[&'a str], text: &str) -> Vec<&'a str> {
-    let lower = text.to_lowercase();
+pub fn find_best_matching_names<'a>(names: &[&'a str], partial_name: &str) -> Vec<&'a str> {
+    let lower = partial_name.to_lowercase();
     let rules: [&dyn Fn(&str) -> bool; 3] =
-        [&|name| name == text, &|name| ends_with_name_segment(name, text), &|name| {
+        [&|name| name == partial_name, &|name| ends_with_name_segment(name, partial_name), &|name| {
             name.to_lowercase().contains(&lower)
         }];
     let mut matches = rules.into_iter().map(|rule| names.iter().copied().filter(|name| rule(name)).collect::<Vec<_>>());
     matches.find(|names| !names.is_empty()).unwrap_or_default()
 }
 
-/// Whether a qualified name ends with `part` after a separator: `Marshal` matches `json.Marshal`, but not `json.reMarshal`.
-pub fn ends_with_name_segment(name: &str, part: &str) -> bool {
-    name.strip_suffix(part).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()))
+/// Whether a qualified name ends with `segment` after a separator: `Marshal` matches `json.Marshal`, but not `json.reMarshal`.
+pub fn ends_with_name_segment(function_name: &str, segment: &str) -> bool {
+    function_name.strip_suffix(segment).is_some_and(|before| before.ends_with(|c: char| !c.is_alphanumeric()))
 }
 
 #[cfg(test)]

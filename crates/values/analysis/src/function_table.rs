@@ -1,4 +1,4 @@
-//! The exact costs of all functions in a selection, their ranking, and the ranking of their packages.
+//! Adds up the exact cost of each function in the profiles that a query selects, and ranks functions and packages by cost.
 
 mod lines;
 
@@ -27,22 +27,25 @@ pub struct FunctionTable {
 /// The costliest rows of a table up to a limit, and the number of rows before that limit was applied.
 #[derive(Debug, Default)]
 pub struct Ranking<T> {
-    /// Costliest first.
+    /// The rows within the limit, the costliest first.
     pub rows: Vec<T>,
     /// The number of rows before the limit was applied.
     pub found: usize,
 }
 
 impl FunctionTable {
-    /// Adds the functions of some profiles, which all have the weight `weight`.
-    pub fn add(&mut self, part: &FunctionSums, weight: f64) {
+    /// Adds the functions of some profiles, which all have the weight `profile_weight`.
+    pub fn add(&mut self, function_sums: &FunctionSums, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
-            own: Cost::from_sum_and_weight(own, weight),
-            total: Cost::from_sum_and_weight(total, weight),
+            own: Cost::from_sum_and_weight(own, profile_weight),
+            total: Cost::from_sum_and_weight(total, profile_weight),
         };
-        let rows = part.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += Cost::from_sum_and_weight(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), weight);
-        // The rows are sorted, so an empty table can be built from them in bulk, without a look-up per row.
+        let rows = function_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
+        self.own += Cost::from_sum_and_weight(
+            function_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
+            profile_weight,
+        );
+        // The rows are sorted by name. So if the table is still empty, build its map from them in one step, without a look-up per row.
         if self.costs.is_empty() {
             self.costs = rows.collect();
         } else {
@@ -66,18 +69,18 @@ impl FunctionTable {
         self.costs.keys().map(|name| name.len() + FUNCTION_BYTES).sum()
     }
 
-    /// Ranks the matching functions by the cost that `by` selects. Ties are broken by the other cost, then by name. The
+    /// Ranks the matching functions by the cost that `rank_by` selects. Ties are broken by the other cost, then by name. The
     /// rows' counts of services are left at 0; see [`count_services`].
     pub fn rank_functions(
         &self,
-        which: &FunctionSelector,
-        by: FunctionValue,
-        limit: usize,
-        total: &Reading,
+        selector: &FunctionSelector,
+        rank_by: FunctionValue,
+        max_rows: usize,
+        total_cost: &Reading,
     ) -> Ranking<FunctionRow> {
         let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
-            self.costs.iter().filter(|(name, _)| which.matches(name)).collect();
-        let key = |costs: &SelfAndTotalCost| match by {
+            self.costs.iter().filter(|(name, _)| selector.matches(name)).collect();
+        let key = |costs: &SelfAndTotalCost| match rank_by {
             FunctionValue::Own => (costs.own.value, costs.total.value),
             FunctionValue::Total => (costs.total.value, costs.own.value),
         };
@@ -87,15 +90,15 @@ impl FunctionTable {
             other.0.total_cmp(&one.0).then(other.1.total_cmp(&one.1)).then_with(|| name.cmp(other_name))
         };
         let found = ranked.len();
-        if limit < found {
-            ranked.select_nth_unstable_by(limit, order);
-            ranked.truncate(limit);
+        if max_rows < found {
+            ranked.select_nth_unstable_by(max_rows, order);
+            ranked.truncate(max_rows);
         }
         ranked.sort_unstable_by(order);
         let row = |(name, costs): &(&String, &SelfAndTotalCost)| FunctionRow {
             function: (*name).clone(),
-            own: costs.own.to_amount(total),
-            total: costs.total.to_amount(total),
+            own: costs.own.to_amount(total_cost),
+            total: costs.total.to_amount(total_cost),
             ..FunctionRow::default()
         };
         Ranking { rows: ranked.iter().map(row).collect(), found }
@@ -103,7 +106,7 @@ impl FunctionTable {
 
     /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`count_services`]
     /// fills it.
-    pub fn rank_packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
+    pub fn rank_packages(&self, max_rows: usize, total_cost: &Reading) -> Ranking<PackageRow> {
         let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
@@ -112,15 +115,15 @@ impl FunctionTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(name, cost): &(&str, Cost)| PackageRow {
             package: (*name).to_owned(),
-            own: cost.to_amount(total),
+            own: cost.to_amount(total_cost),
             services: 0,
         };
-        Ranking { rows: ranked.iter().take(limit).map(row).collect(), found: ranked.len() }
+        Ranking { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
     }
 
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
     /// `shop!0x1a2b`.
-    pub fn rank_binaries_without_symbols(&self, total: &Reading) -> Vec<BinaryRow> {
+    pub fn rank_binaries_without_symbols(&self, total_cost: &Reading) -> Vec<BinaryRow> {
         let mut binaries: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
@@ -133,7 +136,7 @@ impl FunctionTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(binary, cost): (&str, Cost)| BinaryRow {
             binary: binary.to_owned(),
-            own: cost.to_amount(total),
+            own: cost.to_amount(total_cost),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
         };
         ranked.into_iter().take(BINARIES_MAX).map(row).collect()
@@ -150,12 +153,12 @@ impl FunctionTable {
     }
 }
 
-/// Increases each row's count of services by the services in `by_service` that use its function or package.
-/// `by_service` must be grouped by service, and must not repeat a service from an earlier call.
-pub fn count_services(by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
+/// Counts how many services use each function and package, and adds that number to the field `services` of its row. `series_by_service`
+/// must be grouped by service. If this function is called repeatedly, each service may occur in only one call.
+pub fn count_services(series_by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
     let mut of_functions = HashMap::<&str, usize>::new();
     let mut of_packages = HashMap::<&str, usize>::new();
-    for service in by_service.functions.chunk_by(|one, other| one.group == other.group) {
+    for service in series_by_service.functions.chunk_by(|one, other| one.group == other.group) {
         let mut seen = HashSet::new();
         for series in service {
             *of_functions.entry(&series.function).or_default() += 1;

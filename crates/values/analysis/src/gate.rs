@@ -93,16 +93,16 @@ pub struct SkippedBenchmark {
 }
 
 /// Judges the runs of the old and of the new build.
-pub fn compare_benchmark_runs(mut builds: [Vec<BenchmarkRun>; 2], setup: &BenchmarkCheckSetup) -> BenchmarkCheckReport {
-    let skipped = drop_stray_files(&mut builds);
-    let files = builds.each_ref().map(Vec::len);
+pub fn compare_benchmark_runs(mut old_and_new_runs: [Vec<BenchmarkRun>; 2], setup: &BenchmarkCheckSetup) -> BenchmarkCheckReport {
+    let skipped = drop_stray_files(&mut old_and_new_runs);
+    let files = old_and_new_runs.each_ref().map(Vec::len);
     let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
     let subject = MeasuredResource::from_profile_type(&setup.profile_type)
         .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
     let mut comparison_setup =
         ComparisonSetup { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
 
-    let all = sort_into_benchmarks(builds, comparison_setup.typical_value_per_sample());
+    let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
     let common = report.keep_comparable(all);
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for benchmark in common {
@@ -123,7 +123,8 @@ pub fn compare_benchmark_runs(mut builds: [Vec<BenchmarkRun>; 2], setup: &Benchm
 }
 
 impl BenchmarkCheckReport {
-    /// Returns the benchmarks that can be compared, and lists the others in the report.
+    /// Returns the benchmarks that can be compared between the two builds. The others are recorded in this report as added, removed or
+    /// skipped.
     fn keep_comparable(&mut self, all: Vec<Benchmark>) -> Vec<Benchmark> {
         let count_runs = |benchmark: &Benchmark| benchmark.runs[0].len().min(benchmark.runs[1].len());
         let has_repeated_runs = all.iter().any(|benchmark| count_runs(benchmark) > 1);
@@ -160,8 +161,8 @@ impl BenchmarkCheckReport {
     }
 }
 
-/// Orders benchmarks from the worst outcome to the best. Within one outcome, benchmarks that name a function come
-/// first, and then those that grew most.
+/// Orders benchmarks from the worst outcome to the best. If the outcomes are equal, benchmarks for which a responsible function was found
+/// come first. Remaining ties are ordered by growth, the largest first.
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
         let outcome = match benchmark.comparison.check_growth_limit(bound) {

@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 
 use flamelake_model::function_series::FunctionRegex;
 
-/// The packages of the runtime, and the hooks that the runtime implements for other packages.
+/// A regular expression for the functions of Go's runtime. It includes those that the runtime implements for other packages, such as
+/// `sync.runtime_Semacquire`.
 const RUNTIME: &str =
     r"(runtime|internal/runtime)[./].*|(sync|internal/sync|internal/poll|syscall)\.runtime_\w+|os/signal\.signal_recv";
 /// The functions with which the runtime suspends a goroutine. They are skipped even in the runtime's own goroutines,

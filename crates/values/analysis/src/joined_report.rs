@@ -15,7 +15,8 @@ use crate::report::{Amount, CallRow, FunctionRow, GroupRow, LineRow, Place, Repo
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     sum: i64,
-    /// The sum of the row's values in the partial reports, each multiplied by the report's weight (its seconds or its number of pushes).
+    /// The weighted sum of the row's values in the reports that are joined. A report's weight is its duration in seconds for a rate, and
+    /// otherwise its number of pushed profiles.
     weighted: f64,
 }
 
@@ -47,45 +48,45 @@ fn divide(value: f64, divisor: f64) -> f64 {
     if divisor > 0.0 { value / divisor } else { 0.0 }
 }
 
-/// Joins the reports of consecutive time ranges into one, including their totals, groups, series, functions, callers and callees. `pieces`
-/// must be in order of time, and their tables must not be truncated. The joined tables are truncated to `limit` rows. Returns `None` if
-/// `pieces` is empty.
-pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Option<Report> {
-    let range = (pieces.first()?.from_ms, pieces.last()?.until_ms);
-    let filled: Vec<&Report> = pieces.iter().filter(|piece| piece.total.profiles > 0).collect();
-    let first = filled.first().copied().unwrap_or(&pieces[0]);
+/// Joins the reports of consecutive time ranges into one, including their totals, groups, series, functions, callers and callees. `reports`
+/// must be in order of time, and their tables must not be truncated. The joined tables are truncated to `max_rows` rows. Returns `None` if
+/// `reports` is empty.
+pub fn join_reports(reports: &[Report], rank_by: FunctionValue, max_rows: usize) -> Option<Report> {
+    let range = (reports.first()?.from_ms, reports.last()?.until_ms);
+    let filled: Vec<&Report> = reports.iter().filter(|piece| piece.total.profiles > 0).collect();
+    let first = filled.first().copied().unwrap_or(&reports[0]);
     let is_uniform = filled.iter().all(|piece| piece.total.measure == first.total.measure);
     let weighing = Weighing(if is_uniform { first.total.measure } else { Measure::Sum });
     let value_unit = if is_uniform { &first.total.value_unit } else { &first.unit };
     let totals: Vec<(&Reading, &Reading)> = filled.iter().map(|piece| (&piece.total, &piece.total)).collect();
-    let types: BTreeSet<&String> = pieces.iter().flat_map(|piece| &piece.profile_types).collect();
+    let types: BTreeSet<&String> = reports.iter().flat_map(|piece| &piece.profile_types).collect();
     let total = join_readings(&totals, None, weighing, value_unit);
     let mut report = Report::new(types.into_iter().cloned().collect(), first.unit.clone(), range, total);
     report.step_ms = first.step_ms;
-    report.timestamps = pieces.iter().flat_map(|piece| piece.timestamps.iter().copied()).collect();
+    report.timestamps = reports.iter().flat_map(|piece| piece.timestamps.iter().copied()).collect();
     report.timestamps.dedup();
     let lines = filled.iter().map(|piece| (*piece, &piece.series[..], &piece.sums[..]));
     (report.series, report.sums) = join_series(lines, &report.timestamps, weighing);
     report.groups = join_groups(&filled, &report, weighing);
     report.groups_found = report.groups.len();
-    report.groups.truncate(limit);
-    report.functions = join_functions(&filled, &report.total, by, weighing);
+    report.groups.truncate(max_rows);
+    report.functions = join_functions(&filled, &report.total, rank_by, weighing);
     report.functions_found = report.functions.len();
-    report.functions.truncate(limit);
+    report.functions.truncate(max_rows);
     report.callers = join_calls(filled.iter().map(|piece| (&piece.callers[..], &piece.total)), &report.total, weighing);
     report.callees = join_calls(filled.iter().map(|piece| (&piece.callees[..], &piece.total)), &report.total, weighing);
     report.lines = join_lines(&filled, &report.total, weighing);
     report.stacks.clone_from(&first.stacks);
-    report.notes = join_notes(pieces, &report);
-    if let Some(prices) = pieces.iter().find_map(|piece| piece.prices.as_ref()) {
+    report.notes = join_notes(reports, &report);
+    if let Some(prices) = reports.iter().find_map(|piece| piece.prices.as_ref()) {
         report.apply_prices(prices);
     }
     Some(report)
 }
 
-/// Joins the rates, averages or sums of several partial reports. Each entry of `parts` holds the value to join, and the total of the report
-/// that it comes from. If `whole` is given, the result is averaged over the time or the pushes of `whole`, instead of over those of
-/// `parts`.
+/// Joins the rates, averages or sums from the reports of consecutive time ranges. Each entry of `parts` holds a value to join, and the
+/// total of its report. By default, the result is averaged over the duration or the number of profiles of `parts`. If `whole` is given, its
+/// duration or number of profiles is used instead.
 fn join_readings(
     parts: &[(&Reading, &Reading)],
     whole: Option<&Reading>,
@@ -120,8 +121,8 @@ fn join_readings(
     Reading { text: format_rate_or_amount(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
 }
 
-/// Joins the time series of several partial reports, point by point. A timestamp occurs in several reports only if the interval between
-/// points is longer than a report's time range. Each of those reports then has only that one point.
+/// Joins the time series from the reports of consecutive time ranges, point by point. Normally each timestamp is in only one report. But if
+/// a time step is longer than a report's range, several reports each have a single point for the same step.
 fn join_series<'a>(
     lines: impl Iterator<Item = (&'a Report, &'a [Option<f64>], &'a [Option<i64>])>,
     timestamps: &[i64],
@@ -149,8 +150,8 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
-    // If the groups together have more pushes than the total, they come from a label on samples, so one push can be in several groups. A
-    // group then counts as zero in the partial reports that lack it.
+    // Detect grouping by a label on individual samples. One profile can then be in several groups, so the groups together count more
+    // profiles than the total. In that case, a group that is missing from one of the joined reports counts as zero there.
     let shares_pushes =
         |piece: &&Report| piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles;
     let whole = (weighing.0 != Measure::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
@@ -158,8 +159,8 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
     for (labels, parts) in parts {
         let readings: Vec<(&Reading, &Reading)> =
             parts.iter().map(|(piece, group)| (&group.reading, &piece.total)).collect();
-        // The profiles of one group may have no durations although other selected profiles have them. That group has no rate, so it is
-        // joined as a sum.
+        // A rate needs profiles with a duration. If the profiles of this group have no duration, join its values as a sum, even if the
+        // other groups have rates.
         let reading = if readings.iter().all(|(part, _)| part.measure == weighing.0) {
             join_readings(&readings, whole, weighing, &joined.total.value_unit)
         } else {
@@ -264,13 +265,14 @@ fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
     let range_ms = joined.until_ms.saturating_sub(joined.from_ms) as f64;
     let mut notes: Vec<Note> =
         coverage_note(joined.total.measure, joined.total.seconds * 1000.0, range_ms).into_iter().collect();
-    // Ignore the notes of a partial report that lacks the requested profile type. They list the types that this report has instead, which
-    // would be misleading for the whole range.
+    // Ignore the notes of a report whose time range lacks the requested profile type. Those notes list the profile types that exist
+    // instead, which would be misleading for the whole range.
     let is_read = |piece: &&Report| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
     for note in pieces.iter().filter(is_read).flat_map(|piece| &piece.notes) {
         if note.kind != "partial_coverage" && notes.iter().all(|known| known.kind != note.kind) {
             let text = match note.kind.as_str() {
-                // The original texts contain numbers that apply to one partial report only, so use texts without numbers.
+                // The original notes contain numbers that apply to only one of the joined reports. Replace them with texts that have no
+                // numbers.
                 "no_duration" if joined.total.measure == Measure::Sum => {
                     "Profiles without a duration are shown as sums instead of rates."
                 }

@@ -15,10 +15,10 @@ struct Known {
     names: &'static [&'static str],
     /// The ID of the profile type that most agents use for this kind. All other types of the kind have the same unit.
     usual: &'static str,
-    /// The sample types of the kind, with `_` in place of `-`.
+    /// The sample types that belong to this kind of measurement, such as `alloc_space`. They are written with `_` in place of `-`.
     sample_types: &'static [&'static str],
-    /// If true, a type belongs to this kind only if its profile name equals the kind's name. This separates `mutex` and `block`, which both
-    /// have the sample type `delay`.
+    /// If true, the first part of a profile type ID must also equal the name of this kind of measurement. This separates `mutex` from
+    /// `block`, because both have the sample type `delay`.
     is_named: bool,
     /// Patterns of the form `name:sample_type` for types that measure something similar. Each of the two parts matches
     /// as a prefix.
@@ -46,8 +46,8 @@ const KNOWN: [Known; 9] = [
         usual: "memory:inuse_space:bytes:space:bytes",
         sample_types: &["inuse_space", "space", "heap_space", "heap_live_size"],
         is_named: false,
-        // The JVM's live objects are only a small sample of its heap, so they are related to this kind but not a part
-        // of it.
+        // A JVM profile of live objects covers only a small sample of the heap. So it counts as related to memory in use, but not as the
+        // same measurement.
         family: &[":live_bytes", ":inuse_space", ":inuse_bytes"],
     },
     Known {
@@ -127,8 +127,8 @@ impl Known {
         let [name, sample_type, unit] = parts(id);
         let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
-        // tcmalloc uses one sample type for both allocations and memory in use. So also check that both types are snapshots, or that
-        // neither is.
+        // tcmalloc uses the same sample type for allocations and for memory in use. To tell them apart, `id` must be a snapshot type
+        // exactly if `self.usual` is one.
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)
@@ -142,8 +142,8 @@ impl Known {
     }
 }
 
-/// Identifies what a profile type measures. Two types that are of no well-known kind measure the same thing if their IDs differ only in the
-/// period type and unit.
+/// Identifies what a profile type measures. A well-known measurement, such as CPU time, is identified by its index in `KNOWN`. Any other is
+/// identified by the profile name, the sample type and the unit in its type ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measurement<'a> {
     Known(usize),
@@ -165,39 +165,40 @@ pub struct MeasurementKind {
     pub types: Vec<String>,
 }
 
-/// Sorts type IDs into kinds, the most common kinds first.
-pub fn group_types_by_measurement(types: &[String]) -> Vec<MeasurementKind> {
+/// Groups profile type IDs by what they measure, such as CPU time or memory in use. The most common kinds of measurement come first.
+pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKind> {
     let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
-    for id in types {
+    for id in profile_types {
         kinds.entry(Measurement::of(id)).or_default().push(id.clone());
     }
     let name = |measurement: Measurement<'_>, ids: &[String]| match measurement {
         Measurement::Known(at) => KNOWN[at].names[0].to_owned(),
         Measurement::Other(parts) => {
             let short = short_profile_type_name(&ids[0]);
-            let is_unique = types.iter().all(|id| short_profile_type_name(id) != short || ids.contains(id));
+            let is_unique = profile_types.iter().all(|id| short_profile_type_name(id) != short || ids.contains(id));
             if is_unique { short } else { parts.join(":") }
         }
     };
     kinds.into_iter().map(|(measurement, types)| MeasurementKind { name: name(measurement, &types), types }).collect()
 }
 
-/// Returns the stored types that a name refers to. They all hold the same measurement, and the list is empty if nothing matches.
+/// Returns the profile type IDs among `stored_types` that the user's input `requested_name` refers to. They all measure the same thing. The
+/// list is empty if nothing matches.
 ///
-/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU or wall time. If the name
-/// fits several kinds, the error lists them.
-pub fn resolve_profile_types(name: &str, types: &[String]) -> Result<Vec<String>, Vec<MeasurementKind>> {
-    if is_full_profile_type_id(name) {
-        return Ok(vec![name.to_owned()]);
+/// `requested_name` can be a full type ID, a part of an ID, or a kind of measurement such as `cpu`. An empty name selects CPU time, or else
+/// wall time, or else the only stored kind of measurement. If `requested_name` matches several kinds of measurement, the error lists them.
+pub fn resolve_profile_types(requested_name: &str, stored_types: &[String]) -> Result<Vec<String>, Vec<MeasurementKind>> {
+    if is_full_profile_type_id(requested_name) {
+        return Ok(vec![requested_name.to_owned()]);
     }
-    let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { types.iter().filter(|id| rule(id)).cloned().collect() };
-    let is_part = |id: &str| parts(id)[..2].iter().any(|part| part.eq_ignore_ascii_case(name));
-    let lower = name.to_ascii_lowercase();
-    let start = format!("{name}:");
-    let candidates = match Known::named(name) {
-        _ if name.is_empty() => {
-            let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_profile_types(name, types).unwrap_or_default());
-            vec![cpu, wall, types.to_vec()]
+    let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { stored_types.iter().filter(|id| rule(id)).cloned().collect() };
+    let is_part = |id: &str| parts(id)[..2].iter().any(|part| part.eq_ignore_ascii_case(requested_name));
+    let lower = requested_name.to_ascii_lowercase();
+    let start = format!("{requested_name}:");
+    let candidates = match Known::named(requested_name) {
+        _ if requested_name.is_empty() => {
+            let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_profile_types(name, stored_types).unwrap_or_default());
+            vec![cpu, wall, stored_types.to_vec()]
         }
         // The name of a well-known kind is not matched as a substring of type IDs. Otherwise `cpu` would find
         // `wall:wall:nanoseconds:cpu:nanoseconds`, which is wall time.
@@ -219,7 +220,7 @@ pub fn resolve_profile_types(name: &str, types: &[String]) -> Result<Vec<String>
             found
         }
         None => vec![
-            having(&|id| name.contains(':') && id.starts_with(&start)),
+            having(&|id| requested_name.contains(':') && id.starts_with(&start)),
             having(&is_part),
             having(&|id| id.to_ascii_lowercase().contains(&lower)),
         ],
@@ -227,54 +228,56 @@ pub fn resolve_profile_types(name: &str, types: &[String]) -> Result<Vec<String>
     let found = candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
     match group_types_by_measurement(&found).len() {
         0 | 1 => Ok(found),
-        _ => Err(group_types_by_measurement(types)
+        _ => Err(group_types_by_measurement(stored_types)
             .into_iter()
             .filter(|kind| kind.types.iter().any(|id| found.contains(id)))
             .collect()),
     }
 }
 
-/// Returns the profile type ID that most agents use for the kind of measurement `name`, such as `memory`. If the name is unknown, returns
-/// the ID of CPU time.
-pub fn most_common_profile_type(name: &str) -> &'static str {
-    Known::named(name).unwrap_or(&KNOWN[0]).usual
+/// Returns the profile type ID that most agents use for the kind of measurement `measurement_name`, such as `memory`. If the name is
+/// unknown, returns the ID of CPU time.
+pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
+    Known::named(measurement_name).unwrap_or(&KNOWN[0]).usual
 }
 
-/// Checks whether `types` lack the well-known kind of measurement `name`, such as `memory`. If so, returns the profile type ID that most
-/// agents use for it.
-pub fn find_missing_profile_type(name: &str, types: &[String]) -> Option<&'static str> {
-    Known::named(name).filter(|known| types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
+/// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
+/// type ID that most agents use for it.
+pub fn find_missing_profile_type(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
+    Known::named(measurement_name).filter(|known| stored_types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
 }
 
-/// Returns a warning if `name` requests memory in use, but was resolved to `types` that measure allocations.
-pub fn warn_if_memory_means_allocations(name: &str, types: &[String]) -> Option<&'static str> {
-    let wants_use = Known::named(name).is_some_and(|known| known.names[0] == "memory");
-    (wants_use && types.first().is_some_and(|id| !is_snapshot_type(id))).then_some(
+/// Returns a warning if `requested_name` requests memory in use, but was resolved to `resolved_types` that measure allocations.
+pub fn warn_if_memory_means_allocations(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
+    let wants_use = Known::named(requested_name).is_some_and(|known| known.names[0] == "memory");
+    (wants_use && resolved_types.first().is_some_and(|id| !is_snapshot_type(id))).then_some(
         "These are allocations, not memory in use, which the selection does not measure. Most allocated memory is soon freed, so they \
          do not show a leak.",
     )
 }
 
-/// Whether two types hold the same measurement.
-pub fn is_same_measurement(one: &str, other: &str) -> bool {
-    Measurement::of(one) == Measurement::of(other)
+/// Whether two profile type IDs measure the same thing in the same unit, so that their values can be added.
+pub fn is_same_measurement(profile_type: &str, other_type: &str) -> bool {
+    Measurement::of(profile_type) == Measurement::of(other_type)
 }
 
-/// Whether the profile type `other` measures something similar to the queried type `queried`, as CPU samples do to CPU time. A user may
-/// then expect to see it in the same result.
-pub fn is_related_measurement(queried: &str, other: &str) -> bool {
-    is_same_measurement(queried, other) || Known::of(queried).is_some_and(|known| known.has_relative(other))
+/// Whether the profile type `other_type` measures something similar to the queried type `queried_type`, as CPU samples do to CPU time. A
+/// user may then expect to see it in the same result.
+pub fn is_related_measurement(queried_type: &str, other_type: &str) -> bool {
+    is_same_measurement(queried_type, other_type) || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
 }
 
-/// Whether the two profile types are duplicate measurements of the same thing, and `preferred` is the better one. If a process stores both,
-/// only `preferred` should be read.
-pub fn is_preferred_duplicate(preferred: &str, other: &str) -> bool {
+/// Whether the two profile types are duplicate measurements of the same thing, and `preferred_type` is the better one. If a process stores
+/// both, only `preferred_type` should be read.
+pub fn is_preferred_duplicate(preferred_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");
-    let are_halves = is_half(preferred) && is_half(other) && parts(preferred)[1] != parts(other)[1];
+    let are_halves = is_half(preferred_type) && is_half(other_type) && parts(preferred_type)[1] != parts(other_type)[1];
     let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));
-    is_same_measurement(preferred, other) && !are_halves && (order(preferred), preferred) < (order(other), other)
+    is_same_measurement(preferred_type, other_type)
+        && !are_halves
+        && (order(preferred_type), preferred_type) < (order(other_type), other_type)
 }
 
 #[cfg(test)]

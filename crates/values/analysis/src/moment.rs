@@ -118,7 +118,7 @@ fn parse_span(text: &str) -> Option<i128> {
 fn unit_ns(unit: &str) -> Option<u64> {
     const SECOND: u64 = 1_000_000_000;
     const DAY: u64 = 86_400 * SECOND;
-    // Other programs write `M` for months, so check it before ignoring case.
+    // Other programs write `M` for months, whereas `m` means minutes. So check for `M` before converting the unit to lower case.
     if unit == "M" {
         return Some(30 * DAY);
     }

@@ -11,7 +11,7 @@ const SIGNS: [(&str, &str); 5] = [("USD", "$"), ("EUR", "€"), ("GBP", "£"), (
 /// The prices of CPU time and memory that are assumed for a tenant.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Prices {
-    /// A code such as `USD`.
+    /// The currency of the prices, as a code such as `USD`.
     pub currency: String,
     /// The price of one core for one hour. 0 means that CPU time has no price.
     pub core_hour: f64,
@@ -34,12 +34,12 @@ pub struct YearlyCost {
 
 impl Prices {
     /// Creates prices from the `pricing.*` settings in a tenant's limits. A negative price counts as no price.
-    pub fn new(core_hour: f64, gib_hour: f64, currency: &str) -> Self {
+    pub fn new(price_per_core_hour: f64, price_per_gib_hour: f64, currency: &str) -> Self {
         let currency: String = currency.trim().chars().filter(|char| !char.is_control()).collect();
         let known = SIGNS.iter().find(|(code, sign)| code.eq_ignore_ascii_case(&currency) || *sign == currency);
         let currency = known.map_or(currency, |(code, _)| (*code).to_owned());
         let mut prices =
-            Self { currency, core_hour: core_hour.max(0.0), gib_hour: gib_hour.max(0.0), text: String::new() };
+            Self { currency, core_hour: price_per_core_hour.max(0.0), gib_hour: price_per_gib_hour.max(0.0), text: String::new() };
         let priced =
             [(prices.core_hour, "core-hour"), (prices.gib_hour, "GiB-hour")].into_iter().filter(|it| it.0 > 0.0);
         let parts: Vec<String> =
@@ -59,14 +59,14 @@ impl Prices {
     }
 
     /// Creates a yearly cost from an amount in this currency, and formats it.
-    pub fn to_yearly_cost(&self, per_year: f64) -> YearlyCost {
-        let text = match per_year.abs() {
+    pub fn to_yearly_cost(&self, amount_per_year: f64) -> YearlyCost {
+        let text = match amount_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {
-                format!("{}{}", if per_year < 0.0 { "-" } else { "" }, self.with_currency(&format_amount(amount)))
+                format!("{}{}", if amount_per_year < 0.0 { "-" } else { "" }, self.with_currency(&format_amount(amount)))
             }
         };
-        YearlyCost { per_year, text }
+        YearlyCost { per_year: amount_per_year, text }
     }
 
     /// Returns the sentence that states the assumed prices. It must be shown with every cost. Empty if nothing has a price.
@@ -82,7 +82,7 @@ impl Prices {
     }
 }
 
-/// The defaults of the limits `pricing.*`.
+/// The default prices, which equal the defaults of the tenant settings `pricing.*`.
 impl Default for Prices {
     fn default() -> Self {
         Self::new(0.0425, 0.0, "USD")

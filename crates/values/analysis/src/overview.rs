@@ -20,6 +20,7 @@ use crate::report::Place;
 
 /// The response of `/api/v1/overview`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Overview")]
 pub struct Overview {
     /// The value of `service_name`.
     pub service: String,
@@ -49,6 +50,7 @@ pub struct Overview {
 
 /// A reference to a set of profiles, which a client turns into a link or a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Destination")]
 pub struct Destination {
     /// The value of `service_name`. Empty for all services.
     pub service: String,
@@ -56,20 +58,22 @@ pub struct Destination {
     pub kind: String,
     /// Additional label matchers, without braces.
     pub labels: String,
-    /// Label matchers that select a baseline when used in place of `labels`. Empty if no comparison is intended.
+    /// Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if
+    /// the reference is not to a comparison.
     pub baseline: String,
     /// The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code.
     pub stacks: String,
     /// The name of the function that the client should point the user to. Empty if the reference is not about one function.
     pub function: String,
-    /// Start of the range.
+    /// The start of the time range, in Unix milliseconds.
     pub from_ms: i64,
-    /// End of the range.
+    /// The end of the time range, in Unix milliseconds.
     pub until_ms: i64,
 }
 
 /// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Lead")]
 pub struct Lead {
     /// What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`.
     pub kind: String,
@@ -83,6 +87,7 @@ pub struct Lead {
 
 /// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindOverview")]
 pub struct KindOverview {
     /// The category of the measurement, such as CPU, waiting or memory.
     pub topic: Topic,
@@ -96,8 +101,8 @@ pub struct KindOverview {
     pub timestamps: Vec<i64>,
     /// The value in each time step, or `None` for a step without profiles.
     pub series: Vec<Option<f64>>,
-    /// The usual value of `series`. It is the median of the same range a day earlier or, failing that, of the first third of this range.
-    /// `None` if there are too few profiles.
+    /// The usual value of `series`: its median in the same time range one day earlier. If that is not available, the median of the first
+    /// third of the requested range is used. `None` if there are too few profiles.
     pub usual: Option<f64>,
     /// The periods in which the series differs from `usual`, the largest difference first.
     pub deviations: Vec<Deviation>,
@@ -110,6 +115,7 @@ pub struct KindOverview {
 
 /// A function with its cost and its costliest source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PlacedFunction")]
 pub struct PlacedFunction {
     /// The name of the function.
     pub function: String,
@@ -123,6 +129,7 @@ pub struct PlacedFunction {
 
 /// The costs of one endpoint or pod.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LabelCosts")]
 pub struct LabelCosts {
     /// The label value that identifies the endpoint or pod.
     pub value: String,
@@ -132,6 +139,7 @@ pub struct LabelCosts {
 
 /// The cost of an endpoint or a pod in one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindCost")]
 pub struct KindCost {
     /// The cost formatted for display.
     pub text: String,
@@ -143,6 +151,7 @@ pub struct KindCost {
 
 /// A kind of profile that a service does not send.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MissingKind")]
 pub struct MissingKind {
     /// The value of `service_name`.
     pub service: String,
@@ -175,6 +184,7 @@ pub struct TraceReport {
 
 /// The samples of a request in one service and one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "TracePart")]
 pub struct TracePart {
     /// The display name of the kind of measurement.
     pub title: String,
@@ -196,6 +206,7 @@ pub struct TracePart {
 
 /// The response of `/api/v1/readings/why-empty`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EmptyReason")]
 pub struct EmptyReason {
     /// A code for why the query result is empty: `no_type`, `no_label`, `no_match` or `no_samples`. The code is empty in two cases: the
     /// service has no profiles at all in the range, or the query does match profiles.
@@ -208,6 +219,7 @@ pub struct EmptyReason {
 
 /// A suggested query to try after an empty result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NextStep")]
 pub struct NextStep {
     /// The suggestion, as an instruction to the user.
     pub text: String,

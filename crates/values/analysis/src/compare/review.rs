@@ -1,7 +1,8 @@
 //! Decides which of the functions that cost more are regressions, and which function to report as the cause.
 //!
-//! The size and the p-value of each growth come from the function's t-test. A [`Contrast`] of the baseline and the candidate supplies the
-//! reasons why a growth may not count. It also chooses the function to report, and explains its growth.
+//! Each function has a t-test, which gives the size and the p-value of its growth. The remaining decisions use a [`Contrast`], which holds
+//! the baseline and the candidate prepared for the search for regressions. It finds reasons why a growth is not a regression, chooses the
+//! function to report, and explains that function's growth.
 
 use std::ops::Range;
 
@@ -28,25 +29,25 @@ use crate::judge::objection::Objection;
 use crate::judge::subject::MeasuredResource;
 use crate::reading::Measure;
 
-/// A new version is judged only if the baseline and the candidate each have this many seconds of profiles. The baseline and the profiles
-/// before it must together have twice as many.
+/// A comparison gives a verdict on a release only if the baseline and the candidate each have at least this many seconds of profiles. In
+/// addition, the baseline and the older profiles that precede it must together cover twice that time.
 const RELEASE_SECONDS: f64 = 1800.0;
 /// The result lists at most this many regressions, and at most this many functions whose growth does not count as a regression.
 const LISTED_MAX: usize = 100;
-/// The total cost may grow by more than additional requests explain. A function that has at least this fraction of the unexplained growth
-/// is mentioned, even if its change is not statistically significant.
+/// Threshold for mentioning a function whose change is not statistically significant. It applies if the total cost grew faster than the
+/// traffic. The function's growth must be at least this fraction of the growth that traffic does not explain.
 const SUSPECT_SHARE: f64 = 0.5;
 
-/// Whether the baseline and the candidate are two versions of a service, with enough profiles for a verdict on the release. The background
-/// check for findings requires the same amount.
+/// Whether the baseline and the candidate are two versions of a service, and have enough profiles for a verdict on the release. The
+/// server's background check for regressions requires the same duration of profiles.
 pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
 }
 
-/// Prepares the baseline and the candidate in `table` for the search for regressions. If `has_history` is false, the baseline's mix of
-/// requests is assumed not to vary over time.
+/// Prepares the baseline and the candidate in `table` for the search for regressions. If `has_history` is true, the time slices of the
+/// baseline and of earlier profiles show how the mix of requests varies. Otherwise that mix is assumed to be constant.
 pub(super) fn prepare_contrast<'a>(
     table: &'a ComparisonTable,
     found: &Comparison,
@@ -71,7 +72,7 @@ pub(super) fn prepare_contrast<'a>(
     Contrast::new(&table.call_paths, subject, [side(0), side(1)], &[], history, occasion)
 }
 
-/// Turns the functions that grew into the verdict of a comparison.
+/// Examines the functions whose cost grew from the baseline to the candidate, and decides which of them are regressions.
 pub(super) struct Review<'a, 'b> {
     pub(super) work: &'b Work<'a>,
     /// The t-tests of the functions: first those of their self costs, then those of their costs including callees.
@@ -104,7 +105,8 @@ impl<'a> Review<'a, '_> {
         }
         found.regressions = Some(regressions);
         let explained = found.excused.iter().map(|excused| excused.function.clone()).collect();
-        // If the change in traffic is unknown, slower code cannot be told from more requests. A release can then neither fail nor pass.
+        // If the change in traffic is unknown, a higher cost could mean either slower code or more requests. The release then gets no
+        // verdict, not even a pass.
         let can_pass = self.is_release && self.work.source != WorkSource::Unknown;
         found.release =
             regression.or(can_pass.then_some(pass)).map(|release| ReleaseJudgement { explained, ..release });
@@ -138,7 +140,8 @@ impl<'a> Review<'a, '_> {
             growth: lead.growth,
             explanation: None,
         }));
-        // List the growths of self costs first. The second list includes callees, so it also has every caller of a slower function.
+        // `blamed` has two lists: the growths of self costs, and the growths including callees. Report the first list first, because the
+        // second also contains every caller of a slower function.
         for mut estimates in blamed {
             estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
@@ -151,15 +154,16 @@ impl<'a> Review<'a, '_> {
         listed
     }
 
-    /// Returns a reason for which no single function can be blamed, if there is one. Either the change in traffic is unknown, or all
-    /// functions grew by the same factor.
+    /// Returns a reason to treat none of the grown functions as a regression, if there is one. There are two such reasons: the change in
+    /// traffic is unknown, or all functions grew by the same factor.
     fn object_to_all(&self, found: &Comparison) -> Option<Objection> {
         let total_change = found.total_change?;
         match self.work.source {
             WorkSource::Controls => None,
             WorkSource::Unknown => Some(Objection::UnclearWork),
-            // If the total cost has not changed significantly, it cannot fail a CI check. Excusing all functions as well would let a real
-            // regression pass. Nor are they excused if there is new code, because a slower machine cannot explain that.
+            // An even growth of all functions may come from a slower machine, and is then not a regression. There are two exceptions. If
+            // the total cost has not changed significantly, only single functions can fail a CI check, so ignoring them would let a real
+            // regression pass. And if there is new code, a slower machine cannot explain it.
             WorkSource::SameLoad if found.tested > 0 && !found.total_changed => None,
             WorkSource::SameLoad if self.contrast.is_some_and(|(contrast, _)| contrast.has_new_code()) => None,
             WorkSource::SameLoad => {
@@ -172,8 +176,8 @@ impl<'a> Review<'a, '_> {
         }
     }
 
-    /// Converts a function's estimated change into its actual and expected samples in the candidate. Returns `None` if the function costs
-    /// too little to be in the tree of call paths.
+    /// Converts the estimated change of a function into two sample counts: what it has in the candidate, and what it would have with
+    /// unchanged code. Returns `None` if the function is too cheap to be in the table's call tree.
     fn to_suspect(&self, estimate: Estimate) -> Option<SuspectFunction<'a>> {
         let table = self.work.table;
         let function = table.call_paths.find(&table.functions[estimate.function].0)?;
@@ -207,14 +211,16 @@ impl<'a> Review<'a, '_> {
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
-            // The other code of the same request handlers must have become cheaper, by more than sampling noise can explain.
+            // A saving in the other code of the same request handlers can offset the function's growth. It counts only if it is larger than
+            // sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
             let saving = growth.additional_cost() - net.additional_cost();
             net.additional_cost() < SHOWN_FRACTION_MIN * growth.additional_cost()
                 && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
-        // The function can seem to have grown because one large function beside it became faster. Under the same load that is more
-        // plausible, because the alternative is a faster machine and not just less traffic. So a smaller function suffices.
+        // A function is measured against the code beside it, so it seems to grow if one large function in that code became faster.
+        // `dominant` is the share of that code's cost that makes a function large. If the load is known to be the same, less traffic cannot
+        // explain the cheaper code. A real speed-up is then more plausible, so the threshold is lower.
         let dominant = if same_load { 0.5 } else { DOMINANT_SHARE };
         let has_faster_neighbour = || {
             self.work.kinds[0].controls >= ROBUST_COUNT_MIN
@@ -279,14 +285,15 @@ impl<'a> Review<'a, '_> {
     fn list_unproven(&self, found: &Comparison) -> Vec<Estimate> {
         let tests = &self.tests[TOTAL];
         let has_precise_work = found.work_change.is_some();
-        // If the total cost grew by more than additional requests explain, mention the functions that account for most of that growth.
+        // `unexplained` is the growth of the total cost that remains after correcting for traffic. Mention every function that accounts for
+        // a large part of it.
         let unexplained = found.same_work_change.or(found.total_change).unwrap_or_default();
         let has_much_of_it = |estimate: &Estimate| {
             let change = if has_precise_work { estimate.change() } else { self.work.undo_estimate(*estimate) };
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
         };
-        // Findings of the background check link to this comparison. So the comparison must mention every function that this check could
-        // report.
+        // The server's background check links each regression that it finds to a comparison like this one. A user who follows the link must
+        // see the function, so mention every function that the background check could report.
         let reportable = match self.contrast {
             Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),
@@ -309,8 +316,8 @@ impl<'a> Review<'a, '_> {
         unproven
     }
 
-    /// Returns the largest growth that is not a proven regression. Returns `None` if the proven `regression` is larger, or already includes
-    /// that growth.
+    /// Returns the largest growth of a function that is suspicious, but is not proven to be a regression. `regression` is the proven
+    /// regression, if there is one. Returns `None` if that regression is larger, or already includes the suspicious growth.
     fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<Suspicion> {
         found.total_change?;
         let (contrast, _) = self.contrast?;
@@ -319,7 +326,8 @@ impl<'a> Review<'a, '_> {
         if self.object_to_all(found) == Some(Objection::AllAlike) && !contrast.is_inner_own_code(lead.function) {
             return None;
         }
-        // If no function was tested, the summary already lists the largest differences. Do not mention the first of them twice.
+        // If there were too few profiles to test any function, the summary already names the function with the largest difference. Do not
+        // mention that function a second time.
         let function = self.name_in_profiles(lead.function);
         let is_listed = found.unjudged.first().is_some_and(|row| row.function == function);
         if is_listed && found.tested == 0 && found.work_change.is_some() {
@@ -348,13 +356,14 @@ impl<'a> Review<'a, '_> {
         })
     }
 
-    /// Returns the largest growth that could be hidden in the noise: the highest upper end among the confidence intervals of the functions.
+    /// Returns an upper bound for a regression that noise could be hiding. Each function's growth has a confidence interval, and the bound
+    /// is the highest upper end of these intervals.
     pub(super) fn find_ceiling(&self, found: &Comparison) -> Option<Ceiling> {
         let reach = |test: &FunctionTest| test.result.difference + 2.0 * test.result.error;
         let mut tests = Vec::from_iter(&self.tests[TOTAL].tested);
         tests.sort_by(|left, right| reach(right).total_cmp(&reach(left)));
-        // Skip functions whose growth is significant but does not count as a regression. More profiles would only confirm that growth, so
-        // it would keep a CI check undecided forever.
+        // Skip functions whose growth is significant but is not a regression, for example because their cost only moved. More profiles
+        // would never lower their upper bound, so a CI check would stay undecided forever.
         let is_excused = |test: &&FunctionTest| {
             let has_grown = test.result.difference > 0.0 && test.result.p < 1.0 - found.confidence;
             has_grown && self.object(test.estimate, found.same_load).is_some()
@@ -364,8 +373,8 @@ impl<'a> Review<'a, '_> {
     }
 }
 
-/// Whether the first grown function in `found.changed` already describes the regression completely. If so, the summary names that function,
-/// and needs no separate sentence about the regression.
+/// Whether the summary can omit a separate sentence about `regression`. It can if the first function that grew in `found.changed` is the
+/// regressed function, and its row already shows the whole growth.
 fn is_first_row(regression: &ReleaseJudgement, found: &Comparison) -> bool {
     let mut rows =
         found.changed.iter().filter(|row| found.by == FunctionValue::Own || row.function == regression.function);

@@ -17,7 +17,8 @@ use crate::reading::Note;
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
-/// A function is taken as the cause of its caller's change in cost if its own change is at least this fraction of the caller's.
+/// Threshold for naming a callee as the cause of a change in its caller's cost. The callee's change must be at least this fraction of the
+/// caller's change.
 const EXPLAINS: f64 = 0.6;
 /// If there are too few profiles for a test, the summary names only functions that changed by at least this fraction of the total cost.
 const UNTESTED_MIN: f64 = 0.005;
@@ -29,7 +30,7 @@ const PROFILES_FACTOR_MAX: f64 = 100.0;
 pub(super) const WORK_NOTED: f64 = 0.05;
 
 impl SameWork {
-    /// The change relative to the function's own cost: `+30 %`, `new` or `gone`.
+    /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
     pub fn format_relative(&self) -> String {
         match self.relative {
             None => "new".to_owned(),
@@ -40,9 +41,9 @@ impl SameWork {
 }
 
 impl Comparison {
-    /// Returns the summary of the comparison in a few sentences. `quote` escapes the names of functions and versions for the caller's
+    /// Returns the summary of the comparison in a few sentences. `quote_name` escapes the names of functions and versions for the caller's
     /// output format.
-    pub fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
+    pub fn summarise(&self, quote_name: impl Fn(&str) -> String) -> String {
         let Some(total) = self.total_change else {
             return match (self.baseline.profiles, self.candidate.profiles) {
                 (0, 0) => "Neither side has profiles.".to_owned(),
@@ -53,14 +54,14 @@ impl Comparison {
         };
         let mut sentences = vec![format!("Total {}{}.", format_change(total), self.describe_denominator())];
         sentences.extend(self.describe_filter().map(|filter| format!("The {filter}.")));
-        let doubt = self.doubt.as_ref().map(|it| describe_doubt(&quote(&it.function), it.relative));
-        let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &quote));
+        let doubt = self.doubt.as_ref().map(|it| describe_doubt(&quote_name(&it.function), it.relative));
+        let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &quote_name));
 
         if let Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, explanation, .. }) = &self.release {
-            let explanation = explanation.describe(function, &quote);
-            // An unproven growth is reported beside a proven regression only if it is the larger of the two. So mention it first.
+            let explanation = explanation.describe(function, &quote_name);
+            // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
             sentences.extend(suspicion);
-            sentences.push(format!("This is a regression: {} {detail}{explanation}.", quote(function)));
+            sentences.push(format!("This is a regression: {} {detail}{explanation}.", quote_name(function)));
             sentences.extend(doubt);
             return sentences.join(" ");
         }
@@ -72,17 +73,17 @@ impl Comparison {
             (None, false) => "For the same work",
         };
         sentences.extend(doubt.or_else(|| self.state_work()));
-        sentences.extend(self.describe_cost(&quote).map(|cost| format!("{opening}, {cost}.")));
+        sentences.extend(self.describe_cost(&quote_name).map(|cost| format!("{opening}, {cost}.")));
         if let Some(Grown { function, explanation: Some(Explanation { place: Some(place), .. }), .. }) =
             self.regressions.iter().flatten().next()
         {
-            sentences.push(format!("For {}, see {}.", quote(function), quote(&place.to_string())));
+            sentences.push(format!("For {}, see {}.", quote_name(function), quote_name(&place.to_string())));
         }
         sentences.extend(suspicion);
         if self.tested == 0 {
             sentences.push("There are too few profiles to rule out chance.".to_owned());
         }
-        sentences.extend(self.state_pass(&quote));
+        sentences.extend(self.state_pass(&quote_name));
         if self.may_be_slower_as_a_whole() {
             sentences.push("Profiles cannot tell more work from code that became slower as a whole.".to_owned());
         }
@@ -121,10 +122,11 @@ impl Comparison {
         let growth = format!("The largest growth is in {}, {text}{measured}{explanation}.", quote(function));
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let caveat = match (is_tested, profiles_factor.map(f64::ceil)) {
-            // The total has changed significantly, so the growth is real and needs no caveat.
+            // The total cost has changed significantly too. That confirms the function's growth, so the sentence needs no caveat.
             _ if self.total_changed => String::new(),
             _ if self.is_uncorrected_for_traffic() => " That is more work or slower code.".to_owned(),
-            // No function was tested. The summary reports that in a separate sentence, so no caveat is needed here.
+            // There were too few profiles to test any function. The summary has a separate sentence about that, so no caveat is needed
+            // here.
             (false, _) if self.tested == 0 => String::new(),
             (false, _) => format!(" It is in too few {noun} to rule out chance."),
             (true, Some(factor @ ..=PROFILES_FACTOR_MAX)) => {
@@ -152,8 +154,8 @@ impl Comparison {
         }
     }
 
-    /// Returns the relative change of cost that the summary states, corrected for traffic. Older servers send no `confirmed_change`, so
-    /// `same_work_change` is the fallback.
+    /// Returns the relative change of the total cost after correcting for traffic, as the summary states it. A comparison from an older
+    /// Flamelake server has no `confirmed_change`, so `same_work_change` is used instead.
     fn confirmed(&self) -> f64 {
         self.confirmed_change.or(self.same_work_change).unwrap_or_default()
     }
@@ -247,8 +249,8 @@ impl Comparison {
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // Leave this to the sentence about the suspected regression. That sentence names a function of the service itself, whereas this one
-        // would name the library functions that it calls.
+        // Omit the sentence about the change in cost, because the summary has a better one about the suspected regression. That sentence
+        // names a function of the application. The omitted one would name only the library functions that it calls.
         if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
             return None;
         }
@@ -282,7 +284,8 @@ impl Comparison {
         })
     }
 
-    /// Returns the functions that best explain `change`, the overall change of cost. Also returns how many functions changed in all.
+    /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
+    /// changed, including those that are not returned.
     fn choose_named(&self, change: f64) -> (Vec<(&str, &SameWork)>, usize) {
         let mut all: Vec<(&str, &SameWork)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),

@@ -23,13 +23,13 @@ const TESTED_MAX: usize = 1_000;
 const FUNCTION_BYTES: usize = 512;
 /// The estimated bytes that the table's indexes use for each call path.
 const PATH_BYTES: usize = 56;
-/// Shares are added up as fixed-point integers, in which this value represents a share of 1.
+/// Shares of the total cost are added up as fixed-point integers. This value represents 100 %.
 const WHOLE: f64 = (1_u64 << 60) as f64;
 pub(super) const OWN: usize = 0;
 pub(super) const TOTAL: usize = 1;
 
-/// Identifies the subset of profiles that a row of a comparison's table contains. The number in a variant is 0 for the baseline, and 1 for
-/// the candidate.
+/// Says which profiles one row of a [`ComparisonTable`] covers: one time slice or one process. The number in a variant is 0 for the
+/// baseline, and 1 for the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ComparisonRowKind {
     /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
@@ -45,8 +45,8 @@ pub enum ComparisonRowKind {
 pub(super) struct FunctionCost {
     /// The function's exact share of the total cost, in the baseline and in the candidate.
     pub(super) shares: [f64; 2],
-    /// The function's number of samples in the baseline and in the candidate, without the profiler's overhead. If a function was renamed or
-    /// replaced between the two, its samples count as self cost of its caller.
+    /// The function's number of samples in the baseline and in the candidate, without the profiler's overhead. A function that the
+    /// candidate renamed or replaced cannot be compared, so its samples are added to its caller's self cost instead.
     pub(super) samples: [f64; 2],
     /// The function's number of samples in each row (time slice or process) of the table, or `None` if the function is not tested.
     pub(super) rows: Option<Vec<f64>>,
@@ -60,8 +60,8 @@ pub struct ComparisonTable {
     pub(super) columns: [CostColumn; 2],
     /// The total number of samples in the baseline and in the candidate, including the profiler's overhead.
     pub(super) totals: [f64; 2],
-    /// One entry per time slice or process: which one it is, its samples per call path, and the total running time of its processes in
-    /// milliseconds. Entries without samples are not stored.
+    /// One entry per time slice or process that has samples. An entry holds which slice or process it is, the sample counts per call path,
+    /// and the summed running time of the processes in milliseconds.
     pub(super) rows: Vec<(ComparisonRowKind, CostColumn, i64)>,
     /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
@@ -69,13 +69,15 @@ pub struct ComparisonTable {
     numbers: FunctionNumbers,
     replacements: Replacements,
     paths: CallPathUnion,
-    /// For each path in `paths`, the corresponding node in `call_paths`, which keeps only the paths with a notable cost.
+    /// Maps each call path in `paths` to its node in `call_paths`. `paths` has all call paths, whereas `call_paths` omits the very cheap
+    /// ones.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
-    /// A smaller version of `trie`, with only the functions whose cost including callees is tested. It is built when the first row is
-    /// added, and rebuilt when a row brings new call paths.
+    /// A smaller copy of `trie` that makes adding a row faster. It has nodes only for the functions that get a t-test of their cost
+    /// including callees. It is built for the first row, and rebuilt when a row contains new call paths.
     tested: Option<FunctionTrie>,
-    /// For the baseline and the candidate: each path's index in `paths`, and its self cost as a fixed-point share of the total.
+    /// The self costs of the call paths, in one list for the baseline and one for the candidate. Each entry holds an index in `paths`, and
+    /// the path's share of the total cost as a fixed-point number.
     path_shares: [Vec<(u32, i64)>; 2],
     pub(super) own_code: ApplicationFunctions,
 }
@@ -86,12 +88,12 @@ pub(super) fn position(by: FunctionValue) -> usize {
 
 impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
-    /// weight beside it. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
-    pub fn new(sides: &[Vec<(TreeSet, f64)>; 2], usual_sample: f64) -> Self {
+    /// weight beside it. `usual_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
+    pub fn new(baseline_and_candidate: &[Vec<(TreeSet, f64)>; 2], usual_value_per_sample: f64) -> Self {
         let mut paths = CallPathUnion::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
-        for (side, (trees, weight)) in (0..2).flat_map(|side| sides[side].iter().map(move |part| (side, part))) {
+        for (side, (trees, weight)) in (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part))) {
             let mut values = paths.add_tree_set(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
@@ -113,14 +115,14 @@ impl ComparisonTable {
         let (names, numbers) = number_functions(list_names(paths.paths(), &sums));
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
-        let call_paths = CallPaths::from_values(usual_sample, paths.paths(), [&sums[0], &sums[1]]);
+        let call_paths = CallPaths::from_values(usual_value_per_sample, paths.paths(), [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
-        // For the tests, the samples of a renamed or replaced function count as its caller's. The displayed shares must stay exact, so they
-        // are computed with a second trie that moves nothing.
+        // The t-tests add the samples of a renamed or replaced function to its caller. But users must see each function's real share of the
+        // cost. So those shares are computed with a second trie, which ignores replacements.
         let none = Replacements::default();
         let all = vec![true; functions.len()];
         let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
@@ -148,7 +150,8 @@ impl ComparisonTable {
             let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
             let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
             let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
-            // The last entry combines all functions of the garbage collector. The trie has no node for it, so copy its share from `judged`.
+            // The last entry is the sum of all functions of the garbage collector. The trie has no node for that sum, so copy it from
+            // `judged`, the shares that the t-tests use.
             shares[judged.len() - 1] = judged[judged.len() - 1];
             for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
@@ -168,12 +171,13 @@ impl ComparisonTable {
 
     /// Sets which functions of the candidate the program's authors wrote, as opposed to libraries and the runtime. Without this call, that
     /// is guessed from function names.
-    pub fn set_application_functions(&mut self, own_code: ApplicationFunctions) {
-        self.own_code = own_code;
+    pub fn set_application_functions(&mut self, functions: ApplicationFunctions) {
+        self.own_code = functions;
     }
 
-    /// Returns each function's self value and its value including callees. `values` holds the self value of each call path. A path counts
-    /// only if `is_wanted` accepts its node in `call_paths`. The profiler's overhead has no node, so it never counts.
+    /// Adds up `values`, the self costs of call paths, per function. Returns each function's self cost and its cost including callees. A
+    /// path is counted only if `is_wanted` returns true for its node in `call_paths`. The profiler's overhead has no node, so it is never
+    /// counted.
     fn add_up(&self, trie: &FunctionTrie, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
         let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node as usize);
         let wanted =
@@ -193,10 +197,10 @@ impl ComparisonTable {
         sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[side])).collect()
     }
 
-    /// Adds a row for one time slice or one process, whose call trees are `parts`. `process_ms` is the total running time of the processes
-    /// in the row.
-    pub fn add_row(&mut self, row: ComparisonRowKind, parts: &[TreeSet], process_ms: i64) {
-        let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
+    /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `process_running_ms` is the total running time of
+    /// the processes in the row.
+    pub fn add_row(&mut self, row: ComparisonRowKind, call_trees: &[TreeSet], process_running_ms: i64) {
+        let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {
@@ -212,7 +216,7 @@ impl ComparisonTable {
             for (sums, (_, costs)) in self.add_up(&tested, &values, |_| true).into_iter().zip(&mut self.functions) {
                 (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
             }
-            self.rows.push((row, column, process_ms));
+            self.rows.push((row, column, process_running_ms));
         }
         self.tested = Some(tested);
     }
@@ -237,8 +241,8 @@ impl ComparisonTable {
         ranked
     }
 
-    /// Returns how many branchings the average stack passes. A branching is a call that costs clearly less than its caller. The functions
-    /// between two branchings have nearly the same samples, so their tests are not independent.
+    /// Returns how often the call tree branches along an average stack. The tree branches wherever a callee costs clearly less than its
+    /// caller. Functions in a chain without branches have nearly the same samples, so their t-tests are not independent.
     pub(super) fn count_branchings(&self) -> f64 {
         let cost = |node: usize| self.columns.iter().map(|it| it.cost_of(&self.call_paths.subtree(node))).sum::<f64>();
         let branches =
@@ -268,12 +272,13 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
     paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
 }
 
-/// Assigns a number to each function. Names that differ only in a line number or an address count as one function. It is displayed under
-/// its stored name, or without those details if the baseline or the candidate has several variants.
+/// Assigns a number to each function, and returns the display names too. Names that differ only in a line number or an address are variants
+/// of one function. The display name is the stored name. If the baseline or the candidate has several variants, the line number or address
+/// is left out.
 fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
     let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
     all.sort_unstable();
-    // Functions with the same name stay separate only if all of them state their file. Otherwise they may be one
+    // Distinguish functions of the same name by their source files, but only if all of them have a file. Otherwise they may be a single
     // function whose file is missing in some profiles.
     for same in all.chunk_by_mut(|left, right| left.0 == right.0) {
         let files = Vec::from_iter(

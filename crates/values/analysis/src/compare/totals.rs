@@ -7,8 +7,8 @@ use crate::reading::{Measure, Note, Reading};
 
 /// Process counts that differ by less than this fraction are treated as equal.
 const PROCESSES_TOLERANCE: f64 = 0.01;
-/// If the load is said to be the same, the baseline and the candidate should last equally long. The result gets a note if their durations
-/// differ by more than this fraction.
+/// If the user says that the baseline and the candidate had the same load, both should have the same duration. The comparison gets a
+/// warning note if their durations differ by more than this fraction.
 const LENGTH_TOLERANCE: f64 = 0.1;
 
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
@@ -23,8 +23,8 @@ pub(super) fn compare_totals(
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
     let is_state = has(Measure::Average);
     let has_both = present.len() == 2;
-    // If each profile is a whole run, a slower run takes longer at the same rate. So sums are compared instead of
-    // rates.
+    // A profile can cover a whole run of a program, such as a benchmark. Slower code then makes the run longer, but does not raise its cost
+    // per second. So compare the sum per profile instead of the rate.
     let are_runs = same_load && sides.iter().all(|side| side.has_runs());
     let per_profile = !is_state && (has(Measure::Sum) || are_runs);
     let [before, after] = readings.each_ref().map(|reading| reading.processes);

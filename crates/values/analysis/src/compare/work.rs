@@ -13,11 +13,12 @@ use crate::judge::growth::CostGrowth;
 use crate::judge::kinds::WorkKind;
 use crate::judge::noise::{ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, Variance, WeightedLevels};
 
-/// The change in traffic is estimated only if enough code survived. The call paths that still occur in the candidate must have at least
-/// this fraction of the baseline's cost.
+/// The change in traffic is estimated only if the baseline and the candidate have enough code in common. The call paths that occur in both
+/// must make up at least this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
-/// The traffic of one kind of request is estimated from groups of call paths that are presumed unchanged. A kind that was learnt from
-/// earlier profiles needs this many groups. With fewer, one changed function could be mistaken for a change in traffic.
+/// Minimum number of groups of unchanged call paths for estimating the traffic of one kind of request, such as one route. With fewer
+/// groups, one changed function could be mistaken for a change in traffic. The minimum applies to kinds of request that were learnt from
+/// earlier profiles.
 const KIND_CONTROLS_MIN: usize = 3;
 
 /// The cost of a function in the baseline and in the candidate, corrected for the change in traffic.
@@ -60,8 +61,8 @@ pub(super) struct KindGrowth {
 /// How the overall change in traffic between the baseline and the candidate was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkSource {
-    /// The change is estimated from controls (call paths that are presumed unchanged). If the load is known to be the same, the estimate
-    /// reflects a faster or slower machine instead.
+    /// The change in traffic is estimated from the growth of call paths whose code is presumed unchanged. If the load is known to be the
+    /// same, that growth shows how much slower or faster the machine was.
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
@@ -78,8 +79,8 @@ pub(super) struct WorkEvidence<'a> {
     pub(super) regression: Option<&'a [Range<usize>]>,
     /// The ratio of the candidate's samples to the baseline's if neither the load nor the code had changed.
     pub(super) unchanged: f64,
-    /// Limits how much faster or slower the machine can have been, as the natural logarithm of the factor. It is set only if the user has
-    /// said that the load is the same.
+    /// The largest change in machine speed that is plausible, as the natural logarithm of a factor. For example, 0.1 allows about 10 %
+    /// faster or slower. It is set only if the user has said that the baseline and the candidate had the same load.
     pub(super) machine_reach: Option<f64>,
 }
 
@@ -88,23 +89,25 @@ pub(super) struct Work<'a> {
     pub(super) table: &'a ComparisonTable,
     pub(super) source: WorkSource,
     pub(super) unchanged: f64,
-    /// The growth in traffic of each kind of request. The first entry is for all traffic together. It also applies to kinds that have too
-    /// little unchanged code for a separate estimate.
+    /// The growth in traffic of each kind of request, such as one route. The first entry is the growth of all traffic together. A kind of
+    /// request uses that entry too if it has too little unchanged code for a separate estimate.
     pub(super) kinds: Vec<KindGrowth>,
     /// Whether the costs of tested functions leave out the first time slice of the baseline and of the candidate. The processes are still
     /// warming up in that slice.
     pub(super) skips_warm_up: bool,
     /// For each node of the call tree, the index in `kinds` of the kind of request that it serves.
     kind_of_node: Vec<usize>,
-    /// How each function's samples in the baseline are distributed over the kinds of request, as pairs of an index in `kinds` and a count.
-    /// There is one list for the self cost, and one for the cost including callees.
+    /// For each function, its samples in the baseline, split by kind of request. Each pair holds an index in `kinds` and a sample count. A
+    /// function has two lists of pairs: one for its self cost, and one for its cost including callees.
     samples: Vec<[Vec<(usize, f64)>; 2]>,
-    /// The indexes of the functions that are presumed unchanged. At most a tenth of their self cost is below the regression, or in
-    /// background tasks of the runtime such as garbage collection.
+    /// The indexes of the functions whose code is presumed unchanged. A function qualifies if at most a tenth of its self cost is in call
+    /// paths that the regression affects. Those are the paths of the regressed function, and background tasks of the runtime such as
+    /// garbage collection.
     pub(super) controls: Vec<usize>,
 }
 
-/// Estimates the growth in traffic from the call paths that are not part of the regression.
+/// Estimates how the traffic changed from the baseline to the candidate. It measures the growth of all call paths except those of the
+/// largest regression.
 struct ControlReader<'a> {
     table: &'a ComparisonTable,
     evidence: &'a WorkEvidence<'a>,
@@ -146,8 +149,8 @@ impl ControlReader<'_> {
         let distance_from_unchanged = (all.growth / self.evidence.unchanged).ln().abs();
         let is_supported = match self.evidence.machine_reach {
             Some(reach) => all.controls >= ROBUST_COUNT_MIN && distance_from_unchanged < reach,
-            // If a single group of call paths grew, the cause can be more traffic or slower code. So one group is accepted only if it shows
-            // that the load stayed the same.
+            // The estimate normally needs more than one group of call paths, because the growth of a single group could also mean slower
+            // code. A single group is enough only if its cost did not change.
             None => all.controls > 1 || distance_from_unchanged < RATIO_TOLERANCE,
         };
         if self.evidence.regression.is_none() && all.controls >= ROBUST_COUNT_MIN {
@@ -156,8 +159,9 @@ impl ControlReader<'_> {
         is_supported.then_some(all)
     }
 
-    /// Estimates the growth in traffic again, from the self costs of functions instead of from call paths. This is needed if no regression
-    /// was searched for and left out. A slower function that occurs in all call paths would otherwise look like more traffic.
+    /// Replaces the estimate of the traffic in `all` with one that is based on the self costs of functions. This is needed if the caller
+    /// did not search for a regression, and so could not exclude it. A slower function that is used in all call paths makes them all grow,
+    /// which would look like more traffic.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
         let own_costs =
@@ -169,12 +173,12 @@ impl ControlReader<'_> {
         }
     }
 
-    /// Returns a growth that assumes constant traffic, so that all costs stay as they were measured.
+    /// Returns the growth in traffic that corresponds to a constant load. Correcting costs with it leaves them as they were measured.
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
-        // The tests of the functions look only at their shares within each time slice, and so miss the variation of the total cost. Add
-        // that variation here, unless the load is known to be the same: the tests then add it themselves.
+        // The t-test of a function uses only the function's share of each time slice. It therefore misses how the total cost varies between
+        // slices, so that variance is added here. If the load is known to be the same, the t-tests add it themselves.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
             let levels = Vec::from_iter(table.columns_of(ComparisonRowKind::Slice(side)).map(level));
@@ -188,8 +192,8 @@ impl ControlReader<'_> {
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
     }
 
-    /// Estimates the growth in traffic for each kind of request, and returns it with the kind's call paths. If a path is in several
-    /// entries, the last one applies.
+    /// Estimates the growth in traffic for each kind of request, such as one route. Each returned entry holds call paths and their growth.
+    /// If a call path is in several entries, the last entry applies to it.
     fn measure_kinds(&self) -> Vec<(&[Range<usize>], KindGrowth)> {
         let mut measured = Vec::new();
         for kind in self.evidence.kinds {
@@ -198,8 +202,8 @@ impl ControlReader<'_> {
             let Some(whole) = self.measure(&kind.paths, least) else { continue };
             let growth_of_whole = whole.growth;
             measured.push((&kind.paths[..], whole));
-            // Two kinds of request can rise and fall together by chance, and so be taken for one kind. If a part of a kind grew clearly
-            // differently from the whole, estimate that part separately.
+            // In earlier profiles, two routes can rise and fall together by chance, and so be mistaken for one kind of request. So if one
+            // subtree grew clearly differently from the rest of its kind, estimate the traffic of that subtree separately.
             for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ROBUST_COUNT_MIN) {
                 let Some(own) = self.measure(piece, ROBUST_COUNT_MIN) else { continue };
                 let variance = own.variance + 2.0 / self.table.columns[0].cost_of_paths(piece);
@@ -256,8 +260,8 @@ impl<'a> Work<'a> {
         Self { table, source, unchanged, kinds, skips_warm_up: false, kind_of_node, samples, controls }
     }
 
-    /// Lists each kind of request with its share of the baseline's cost. Background tasks of the runtime, such as garbage collection, count
-    /// towards the first entry, which stands for all traffic.
+    /// Returns the traffic growth of each kind of request, paired with that kind's share of the baseline's cost. The first entry has the
+    /// growth of all traffic together. Background tasks of the runtime, such as garbage collection, are added to its share.
     pub(super) fn list_shares(&self) -> Vec<(&KindGrowth, f64)> {
         let before = &self.table.columns[0];
         let background = self.table.call_paths.list_background();
@@ -292,8 +296,8 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Returns a function's cost divided by its traffic in each time slice or process, for the baseline and for the candidate. The first
-    /// `skipped` rows of each are left out. Returns `None` if the function is not tested.
+    /// Returns a function's cost per unit of traffic in each time slice or process, separately for the baseline and the candidate. In both,
+    /// the first `skipped` slices or processes are left out. Returns `None` if the function is too cheap to get a t-test.
     pub(super) fn rows(
         &self,
         function: usize,

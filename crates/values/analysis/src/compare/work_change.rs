@@ -5,16 +5,20 @@ use super::work::{Work, WorkSource};
 use crate::judge::significance::TestResult;
 use crate::judge::subject::MeasuredResource;
 
-/// The speed of a shared machine varies, and in profiles a slower machine looks like more traffic. These two constants are the relative
-/// standard deviations of the speed over time and between pods. They are calibrated on recordings under a constant load
-/// (`deploy_tests.rs`). In 95 % of those comparisons, the confidence interval of the change in traffic includes zero.
+/// How much the speed of a shared machine varies over time and between pods, as relative standard deviations. This matters because a slower
+/// machine looks like more traffic in profiles.
+///
+/// Both values are calibrated on recordings under a constant load (`deploy_tests.rs`). In 95 % of those comparisons, the confidence
+/// interval correctly includes "no change in traffic".
 const SPEED_OVER_TIME: f64 = 0.1;
 const SPEED_BETWEEN_PODS: f64 = 0.07;
 /// An estimate of the traffic is too imprecise to be used if the upper end of its confidence interval exceeds the lower end by this factor.
 const WIDTH_MAX: f64 = 2.0;
 
-/// Estimates the overall change in traffic with its confidence interval, or returns `None` if it is unknown. `process_weight` scales the
-/// variance between processes. It is `1 / m + 1 / n` if `m` processes are only in the baseline, and `n` only in the candidate.
+/// Estimates the overall change in traffic with its confidence interval. Returns `None` if the change is unknown.
+///
+/// The variance between processes is multiplied by `process_weight`, which is smaller if more processes are averaged. For example, it is
+/// `1/2 + 1/4` if 2 processes are only in the baseline, and 4 only in the candidate.
 pub(super) fn state_work(
     work: &Work<'_>,
     subject: Option<MeasuredResource>,
@@ -36,15 +40,15 @@ pub(super) fn state_work(
     let error = (of_scatter + of_sampling + of_speed).sqrt();
     let [_, reach] = TestResult::from_t_test([0.0; 2], error, f64::INFINITY).interval(confidence);
 
-    // If one kind of request grew more than the others, it either became more frequent (`by_kinds`) or slower (`by_all_controls`). The
-    // interval covers both explanations.
+    // If one kind of request grew more than the others, there are two explanations. `by_kinds` assumes that these requests became more
+    // frequent, and `by_all_controls` assumes that they became slower. The confidence interval covers both.
     let low = by_kinds.min(by_all_controls) / reach.exp();
     let high = by_kinds.max(by_all_controls) * reach.exp();
     Some(WorkChange { change: by_kinds - 1.0, low: low - 1.0, high: high - 1.0 })
 }
 
 impl WorkChange {
-    /// Whether the estimate is precise enough to correct costs with it.
+    /// Whether the estimated change in traffic is precise enough to be used for correcting costs.
     pub(super) fn is_precise(self) -> bool {
         1.0 + self.high <= WIDTH_MAX * (1.0 + self.low)
     }

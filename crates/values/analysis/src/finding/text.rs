@@ -1,4 +1,5 @@
-//! The texts of findings and releases that depend on the request: prices, what was checked, and Markdown.
+//! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the summary of what
+//! was checked, and the verdict in Markdown.
 
 use chrono::{DateTime, Datelike as _, Timelike as _};
 

@@ -41,13 +41,13 @@ impl FunctionTable {
     }
 
     /// Lists the lines of a function, with a note if they come from different versions of its file.
-    pub fn list_line_costs(&self, function: &str, total: &Reading) -> (Vec<LineRow>, Option<Note>) {
+    pub fn list_line_costs(&self, function: &str, total_cost: &Reading) -> (Vec<LineRow>, Option<Note>) {
         let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| LineRow {
             place: Place { file: file.to_owned(), line },
             start_line: of.start_line,
-            own: of.costs.own.to_amount(total),
-            total: of.costs.total.to_amount(total),
-            inlined: of.inlined.into_iter().map(|(name, cost)| (name.to_owned(), cost.to_amount(total))).collect(),
+            own: of.costs.own.to_amount(total_cost),
+            total: of.costs.total.to_amount(total_cost),
+            inlined: of.inlined.into_iter().map(|(name, cost)| (name.to_owned(), cost.to_amount(total_cost))).collect(),
         };
         let own = self.positions().filter(|(at, _)| at.function == function && at.start_line > 0);
         let starts: BTreeSet<_> = own.map(|(at, _)| (at.file, at.start_line)).collect();
@@ -68,20 +68,20 @@ impl FunctionTable {
         (rows, has_moved.then(|| Note::new("several_versions", text)).or(vague))
     }
 
-    /// Returns the hottest source line of each of the `limit` costliest functions. That is the line with the highest self cost. Ties are
-    /// broken by the cost including callees.
-    pub fn find_hottest_lines(&self, limit: usize) -> BTreeMap<String, Place> {
+    /// Returns the hottest source line of each of the `max_functions` costliest functions. That is the line with the highest self cost.
+    /// Ties are broken by the cost including callees.
+    pub fn find_hottest_lines(&self, max_functions: usize) -> BTreeMap<String, Place> {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {
             let cost: f64 = lines.values().map(|line| line.costs.total.value).sum();
             places.extend(find_hottest(&lines).map(|place| (cost, function.to_owned(), place)));
         }
         places.sort_by(|one, other| other.0.total_cmp(&one.0));
-        places.into_iter().take(limit).map(|(_, function, place)| (function, place)).collect()
+        places.into_iter().take(max_functions).map(|(_, function, place)| (function, place)).collect()
     }
 
-    /// Lists the `limit` functions with the highest self cost, each with its costliest source line.
-    pub fn list_functions_with_hottest_line(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
+    /// Lists the `max_functions` functions with the highest self cost, each with its costliest source line.
+    pub fn list_functions_with_hottest_line(&self, max_functions: usize, value_unit: &str) -> Vec<PlacedFunction> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
         let mut functions =
             Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));
@@ -93,7 +93,7 @@ impl FunctionTable {
             value,
             text: format_rate_or_amount(value, value_unit),
         };
-        functions.into_iter().take(limit).map(describe).collect()
+        functions.into_iter().take(max_functions).map(describe).collect()
     }
 }
 

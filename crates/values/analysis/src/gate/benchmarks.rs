@@ -8,7 +8,8 @@ use super::go_frames::{OUTSIDE, list_benchmarks, remove_package, split_by_benchm
 use super::{BenchmarkRun, SkippedBenchmark};
 use crate::judge::names::stable_name;
 
-/// A Go benchmark needs this many samples per run in one of the builds. A smaller one is often missing from a profile by chance.
+/// A Go benchmark is judged separately only if it averages at least this many samples per run, in the old or the new build. A benchmark
+/// with fewer samples is often missing from a profile by chance.
 const SAMPLES_PER_RUN_MIN: f64 = 2.0;
 /// Two files count as runs of the same benchmark if at least this fraction of their cost is in the same functions.
 const OVERLAP_MIN: f64 = 0.3;
@@ -19,7 +20,7 @@ const SEPARATORS: [char; 5] = ['-', '_', '.', ' ', '/'];
 pub(super) struct Benchmark {
     pub(super) name: String,
     pub(super) runs: [Vec<BenchmarkRun>; 2],
-    /// Whether the runs include cost from benchmarks that only one of the builds has.
+    /// Whether the profiles of this benchmark also contain the cost of other benchmarks that exist in only one of the two builds.
     pub(super) is_mixed: bool,
 }
 
@@ -57,8 +58,8 @@ pub(super) fn sort_into_benchmarks(builds: [Vec<BenchmarkRun>; 2], sample: f64) 
 /// Turns the path of a file, without its extension, into the name of its benchmark.
 type Naming = fn(&str) -> String;
 
-/// Chooses how benchmark names are derived from file paths. The runs of a benchmark differ in a number, but the name
-/// itself can contain numbers too. So as few numbers as possible are removed.
+/// Chooses how to derive a benchmark's name from the path of a file. The files of one benchmark usually differ in a run number, which must
+/// be removed. But the name can contain numbers too, as in `sha256-1.pb`, so as few numbers as possible are removed.
 fn choose_naming(builds: &[Vec<BenchmarkRun>; 2]) -> Naming {
     let without_last_number: Naming = |path| remove_numbers(path, |position, count| position + 1 == count);
     let without_first_number: Naming = |path| remove_numbers(path, |position, _| position == 0);
@@ -72,8 +73,8 @@ fn choose_naming(builds: &[Vec<BenchmarkRun>; 2]) -> Naming {
     if builds.iter().all(|runs| are_alike_within_folders(runs, folder)) { folder } else { str::to_owned }
 }
 
-/// Whether `naming` groups most files with another file of their build, and finds at least one benchmark with several
-/// runs in both builds.
+/// Whether the rule `naming` recognises repeated runs of the same benchmark. Most files must get the same benchmark name as another file of
+/// their build. Also, at least one benchmark must have several runs in both builds.
 fn finds_repeated_runs(naming: Naming, builds: &[Vec<BenchmarkRun>; 2]) -> bool {
     let mut counts: BTreeMap<String, [usize; 2]> = BTreeMap::new();
     for (side, runs) in builds.iter().enumerate() {
@@ -163,7 +164,7 @@ fn split_go_benchmarks(name: String, runs: [Vec<BenchmarkRun>; 2], sample: f64) 
     by_function.into_iter().map(to_benchmark).chain(outside).collect()
 }
 
-/// Returns the benchmarks that have enough samples in one of the builds.
+/// Returns the Go benchmarks among `all` that have enough samples to be judged separately, in the old or the new build.
 fn list_large<'a>(builds: &[Vec<BenchmarkRun>; 2], all: &BTreeSet<&'a str>, sample: f64) -> BTreeSet<&'a str> {
     let mut large = BTreeSet::new();
     for runs in builds {

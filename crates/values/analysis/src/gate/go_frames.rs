@@ -22,7 +22,8 @@ fn find_benchmark_in(frame: &str) -> Option<&str> {
     (function.starts_with("Benchmark") && package != "testing").then(|| &frame[..package.len() + 1 + length])
 }
 
-/// Lists the benchmarks that Go's test runner calls in a tree. Other languages also have functions with such names.
+/// Lists the Go benchmark functions in a call tree. A function counts only if Go's test runner calls it, because other languages also have
+/// names that start with `Benchmark`.
 pub(super) fn list_benchmarks(tree: &Tree) -> BTreeSet<&str> {
     let names = Vec::from_iter(std::iter::once("").chain(tree.iter().map(|(_, name, _)| name)));
     let called_by_runner = tree.iter().filter(|(parent, ..)| names[*parent as usize].starts_with("testing.(*B)."));

@@ -19,18 +19,18 @@ impl BenchmarkCheckReport {
         self.benchmarks.len() + self.added.len() + self.removed.len() > 1
     }
 
-    /// Describes the outcome of the CI check over all benchmarks. `quote` escapes names for the output format.
-    pub fn describe_overall_outcome(&self, quote: impl Fn(&str) -> String) -> String {
+    /// Describes the outcome of the CI check over all benchmarks. `quote_name` escapes names for the output format.
+    pub fn describe_overall_outcome(&self, quote_name: impl Fn(&str) -> String) -> String {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();
         };
-        let outcome = worst.comparison.describe_growth_check(self.bound, &quote);
+        let outcome = worst.comparison.describe_growth_check(self.bound, &quote_name);
         if !self.has_several_benchmarks() {
             return outcome;
         }
         let count = |outcome: &str| self.benchmarks.iter().filter(|it| it.outcome == outcome).count();
         let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
-        let name = quote(&worst.name);
+        let name = quote_name(&worst.name);
         match worst.comparison.check_growth_limit(self.bound) {
             SlowdownCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
             SlowdownCheckOutcome::NotSlower(_) => {
@@ -45,7 +45,7 @@ impl BenchmarkCheckReport {
     }
 
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
-    pub fn describe_inputs(&self, quote: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn describe_inputs(&self, quote_name: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
         let mut facts =
             vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
@@ -56,12 +56,12 @@ impl BenchmarkCheckReport {
         };
         for (build, names) in [("new", &self.added), ("old", &self.removed)] {
             if !names.is_empty() {
-                let names = list(&mut names.iter().map(|name| quote(name)));
+                let names = list(&mut names.iter().map(|name| quote_name(name)));
                 facts.push(format!("Only in the {build} build, and not judged: {names}."));
             }
         }
         if !self.skipped.is_empty() {
-            let mut skipped = self.skipped.iter().map(|it| format!("{} ({})", quote(&it.name), it.reason));
+            let mut skipped = self.skipped.iter().map(|it| format!("{} ({})", quote_name(&it.name), it.reason));
             facts.push(format!("Skipped: {}.", list(&mut skipped)));
         }
         facts
@@ -120,10 +120,10 @@ impl BenchmarkCheckReport {
 }
 
 impl BenchmarkReport {
-    /// Returns the outcome in a few words, for an allowed growth of `max_growth`. If noise prevents a decision, the text includes the
-    /// largest growth that is still possible.
-    pub fn describe_outcome(&self, max_growth: f64) -> String {
-        match self.comparison.check_growth_limit(max_growth) {
+    /// Returns the outcome in a few words, for an allowed growth of `allowed_growth_fraction`. If noise prevents a decision, the text
+    /// includes the largest growth that is still possible.
+    pub fn describe_outcome(&self, allowed_growth_fraction: f64) -> String {
+        match self.comparison.check_growth_limit(allowed_growth_fraction) {
             SlowdownCheckOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
             outcome => outcome.name().to_owned(),
         }

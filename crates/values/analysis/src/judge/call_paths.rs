@@ -19,12 +19,16 @@ use super::runtime_work::{COLLECTOR, RuntimeWork};
 /// caller.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
-/// If the trees have at most this many samples, a path is kept by its number of samples instead of by its share. By share, one sample would
-/// be enough to keep a path of the smaller tree, but not one of the larger. Cost would then seem to have moved from most paths to a few.
+/// Up to this number of samples per tree, call paths are kept or dropped by their sample count instead of by their share. With shares, a
+/// single sample could be enough to keep a path of the smaller tree, but not a path of the larger tree. That bias would look as if cost had
+/// moved between paths.
 const FEW_SAMPLES: f64 = 50_000.0;
 
-/// Where a node of another tree belongs in the shared call tree. `(node, true)`: this node has the same call path. `(node, false)`: the
-/// path was not kept, and this node is its nearest kept caller. `None`: the path is overhead of the profiler.
+/// The result of mapping a node of an input tree onto [`CallPaths`], the call tree that the baseline and the candidate share.
+///
+/// - `Some((node, true))`: `node` has exactly the same call path.
+/// - `Some((node, false))`: the call path was too cheap to be kept, and `node` is its nearest caller that was kept.
+/// - `None`: the call path is overhead of the profiler.
 pub(crate) type NodePlace = Option<(u32, bool)>;
 
 /// A tree of the call paths that have a notable cost, numbered depth first. Node 0 is the root.
@@ -40,8 +44,8 @@ pub(crate) struct CallPaths {
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
-    /// A cache for [`Self::locate`], by function name. The flag is false if the name is overhead of the profiler, which is ignored. The
-    /// number is the function's index in `functions`, if it has one.
+    /// Caches two facts per function name for [`Self::locate`]. The boolean is false if the function belongs to the profiler itself and is
+    /// ignored. The number is the function's index in `functions`, if it is listed there.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(crate) functions: Vec<Function>,
 }
@@ -50,8 +54,8 @@ pub(crate) struct CallPaths {
 #[derive(Debug)]
 pub(crate) struct Function {
     pub(crate) name: String,
-    /// The node ranges of the subtrees that start with a call of the function, without recursive calls. Ascending and
-    /// disjoint.
+    /// One range of node numbers for each call of the function, covering that call and all its callees. Recursive calls get no separate
+    /// range. The ranges are ascending and disjoint.
     pub(crate) paths: Vec<Range<usize>>,
     /// The depth of the function's outermost call.
     pub(crate) depth: usize,
@@ -97,7 +101,8 @@ impl CostColumn {
         paths.iter().map(|nodes| self.cost_of(nodes)).sum()
     }
 
-    /// Returns the shortest prefix of `nodes` that costs at least `cost`, or all of them. It has at least one node.
+    /// Returns the shortest prefix of the range `nodes` that costs at least `cost`. If the whole range costs less, it is returned whole.
+    /// The result always has at least one node.
     pub(crate) fn take(&self, nodes: &Range<usize>, cost: f64) -> Range<usize> {
         let short = self.0[nodes.start + 1..nodes.end].partition_point(|sum| sum - self.0[nodes.start] < cost);
         nodes.start..nodes.start + short + 1
@@ -132,8 +137,8 @@ impl CallPaths {
     /// Like [`Self::new`], for two trees that share the nodes of `paths`. Each slice of `values` has one value per
     /// node, beginning with the root.
     pub(crate) fn from_values(usual_sample: f64, paths: &Tree, values: [&[i64]; 2]) -> Self {
-        // Each path is weighted by the sum of its shares in both trees, as a fixed-point number in which `ONE` is a
-        // share of 1.
+        // A path's weight is its share of the first tree plus its share of the second. Shares are fixed-point numbers, in which `ONE`
+        // represents 100 %.
         const ONE: f64 = (1_u64 << 40) as f64;
         let sample = values.map(|values| estimate_sample(&values[1..], usual_sample)).into_iter().fold(1.0, f64::max);
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
@@ -162,7 +167,7 @@ impl CallPaths {
             .for_each(|(at, (parent, ..))| totals[parent as usize] += totals[at]);
         let mut least = (SHARE_MIN * ONE) as i64;
         let mut large = Vec::from_iter(totals.iter().copied().filter(|total| *total > least));
-        // Too many paths pass the threshold, so raise it.
+        // If more than `NODES_MAX` call paths are costly enough to be kept, raise the minimum cost.
         if large.len() > NODES_MAX {
             least = *large.select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1;
         }
@@ -232,8 +237,8 @@ impl CallPaths {
         self.add_up(&self.locate(tree), values, self.sample)
     }
 
-    /// Converts the values of a tree's nodes into sample counts per node of the shared call tree. `places` maps the nodes, and comes from
-    /// [`Self::locate`]. `sample` is the value that the profiler records for one sample.
+    /// Converts the values of an input tree into sample counts for the nodes of this tree. `places` maps each input node to a node of this
+    /// tree, and comes from [`Self::locate`]. `sample` is the value that the profiler records for one sample, such as 10 ms.
     pub(crate) fn add_up(
         &self,
         places: &[NodePlace],
@@ -380,8 +385,8 @@ fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
     let common = common_divisor(values()) as f64;
     let smallest = values().min().unwrap_or(1) as f64;
-    // With few stacks, the greatest common divisor can be a multiple of the real sample by chance. So cap it at ten usual samples, because
-    // profilers sample at least ten times a second.
+    // `common`, the greatest common divisor of all values, is normally the value of one sample. With few stacks, it can be a multiple of
+    // that by chance. So cap it at ten times the usual value, because profilers sample at least ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }
 

@@ -24,40 +24,44 @@ use super::subject::MeasuredResource;
 use crate::amount::format_count_with_noun;
 use crate::percent::format_change;
 
-/// A verdict needs `SAMPLES_MIN` samples in the baseline, and as many in the candidate. It also needs `DEGREES_OF_FREEDOM_MIN` earlier time
-/// slices, not counting the first slice of each version.
+/// The minimum data for a verdict. The baseline and the candidate each need `SAMPLES_MIN` samples. The earlier profiles need
+/// `DEGREES_OF_FREEDOM_MIN` time slices, where the first slice of each version of the service is not counted.
 pub(crate) const SAMPLES_MIN: f64 = 500.0;
 pub(crate) const DEGREES_OF_FREEDOM_MIN: usize = 4;
 /// A growth is reported only if the function's cost exceeds its expected cost by at least this many standard errors.
 pub(crate) const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// A function's share of the cost differs between processes even if they run the same code. This is the smallest relative standard
-/// deviation that is assumed for that. Too few processes are read to trust a smaller measured value. The constant comes from recorded runs
-/// of Go programs, and a test below checks it.
+/// The minimum noise that is assumed between processes, as a relative standard deviation of a function's share of the cost. That share
+/// differs even between processes that run the same code. A lower measured value is not trusted, because only a few processes are measured.
+/// The constant comes from recorded runs of Go programs, and a test below checks it.
 const PROCESS_NOISE: f64 = 0.07;
-/// The growth in traffic is normally the median growth of the call paths that are presumed unchanged. As a robustness check, it is also
-/// estimated with this higher quantile. At least half of a function's additional cost must remain then.
+/// The quantile for a second, deliberately high estimate of the growth in traffic. The normal estimate is the median growth of the call
+/// paths that are presumed unchanged. A function is a regression only if at least half of its additional cost remains with the high
+/// estimate.
 const GENEROUS: f64 = 0.8;
-/// A growth must be lasting and widespread. At least this fraction of it must show in each period of the candidate's time range, and in
-/// three out of four processes.
+/// A regression must be lasting and widespread. Each period of the candidate's time range must show at least this fraction of the
+/// function's overall growth. So must three out of four processes.
 pub(crate) const SHOWN_FRACTION_MIN: f64 = 1.0 / 3.0;
 /// The candidate's time is cut into this many periods, to check that a growth lasts.
 pub(crate) const PERIOD_COUNT: usize = 3;
-/// A function is compared with call paths that are presumed unchanged. If one other function has this fraction of their cost, that function
-/// may have become faster instead.
+/// A function's growth is measured against reference code that is presumed unchanged. If a single function has at least this fraction of
+/// the cost of that code, the measurement is doubtful. That reference function may simply have become faster.
 pub(crate) const DOMINANT_SHARE: f64 = 0.7;
 /// At most this many functions are tested.
 const FUNCTIONS_MAX: usize = 2000;
-/// One kind of request can grow evenly in all its code, which means more such requests or slower code. That is mentioned if its cost grew
-/// by the factor `DOUBT_FACTOR`, and by `DOUBT_SHARE` of the total cost.
+/// Thresholds for mentioning a request handler whose code all grew evenly, which can mean either more requests or slower code. The
+/// handler's cost must have grown by the factor `DOUBT_FACTOR`. Its additional cost must also be at least the fraction `DOUBT_SHARE` of the
+/// total cost.
 const DOUBT_FACTOR: f64 = 1.25;
 const DOUBT_SHARE: f64 = 0.02;
 
 /// Why a baseline and a candidate are compared. The purpose selects the thresholds for reporting a growth.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ContrastPurpose {
-    /// The first hour of a release is compared with the previous version. `is_early`: only its first minutes are
-    /// available. `is_close`: the baseline is near in time. `is_beside`: the old version runs at the same time, as with
-    /// a canary.
+    /// The first hour of a release is compared with the previous version.
+    ///
+    /// - `is_early`: only the first minutes of the release are available.
+    /// - `is_close`: the profiles of the two versions are close in time.
+    /// - `is_beside`: both versions run at the same time, as with a canary.
     Release { is_early: bool, is_close: bool, is_beside: bool },
     /// The profiles before a point in time are compared with those after it, to find a sudden change that no release caused.
     Step,
@@ -65,8 +69,8 @@ pub(crate) enum ContrastPurpose {
     Drift,
     /// One process is compared with its peers.
     Outlier,
-    /// A comparison that a user has requested, which runs separate t-tests. It searches for the largest regression here, so that it can
-    /// leave that function out when it estimates the traffic.
+    /// A user has requested the comparison. Its verdict comes from separate t-tests. This module only finds the largest regression for it,
+    /// so that the regressed function can be excluded from the estimate of the traffic.
     Comparison { same_load: bool },
 }
 
@@ -88,8 +92,8 @@ const RELEASE: Bar = Bar { of_total: 0.0, of_function: 0.15, errors: STANDARD_ER
 const LOWEST: Bar = Bar { errors: STANDARD_ERRORS_MIN - 1.0, ..RELEASE };
 
 impl ContrastPurpose {
-    /// Returns the thresholds for this purpose. They are higher if there is less evidence, or if the check runs more
-    /// often.
+    /// Returns the thresholds that a function's growth must pass to be reported in this kind of comparison. They are higher if the
+    /// comparison has less data, or if it is repeated more often.
     fn bar(self) -> Bar {
         match self {
             Self::Release { is_early: true, .. } => EARLY,
@@ -107,8 +111,8 @@ impl ContrastPurpose {
 pub(crate) struct DetectedRegression {
     /// The function to name as the cause.
     pub(crate) function: String,
-    /// The function whose growth passed the test. It is usually `function`. It differs if the growth showed in a related function, such as
-    /// a library that `function` calls.
+    /// The name of the function in which the growth was measured. Usually that is the blamed function, `function`. It can also be a related
+    /// one, such as a library function that `function` calls.
     pub(crate) measured: String,
     /// The actual and the expected cost of the function `measured`, in the profile's unit per second, such as CPU nanoseconds per second.
     pub(crate) growth: CostGrowth,
@@ -188,8 +192,8 @@ impl<'a> Contrast<'a> {
         let handlers = Handlers::find(call_paths, columns[0]);
         let replaced = Replacements::find(call_paths, columns);
         let grown = match occasion {
-            // Here the baseline and the candidate get the same mix of requests. So if one kind of request costs more, its code is slower,
-            // and more traffic cannot excuse it.
+            // In these three cases, the baseline and the candidate get the same mix of requests. A request handler that costs more must
+            // then be slower, so do not attribute its growth to more traffic.
             ContrastPurpose::Release { is_beside: true, .. }
             | ContrastPurpose::Outlier
             | ContrastPurpose::Comparison { same_load: true } => Vec::new(),
@@ -227,8 +231,8 @@ impl<'a> Contrast<'a> {
         let bar = self.occasion.bar();
         let least = self.count_least(bar);
         let leads = self.choose_leads(self.list_suspects(bar, least));
-        // Application code that allocates more also makes the runtime busier, for example its garbage collector. The runtime may then pass
-        // the thresholds while the real cause does not. So search again with a lower minimum.
+        // Application code that allocates more also makes the garbage collector busier. The growth of the runtime may then be large enough
+        // to be reported, while that of the responsible application function is not. So search again with a lower minimum growth.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
             let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.additional_cost());
             let leads_with_cause = self.choose_leads(self.list_suspects(bar, least_of_cause));
@@ -330,8 +334,8 @@ impl<'a> Contrast<'a> {
         format!("{measured}{estimated} That leaves +{} per pod, with {pods}.", format(after - expected))
     }
 
-    /// Returns the request handler that added the most cost by growing evenly in all its code, with its growth in
-    /// samples.
+    /// Returns the name and the growth, in samples, of a request handler that either got more requests or became slower. That is a handler
+    /// whose code all grew evenly. If there are several, the one with the largest additional cost is returned.
     pub(crate) fn find_doubt(&self) -> Option<(&'a str, CostGrowth)> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
         let background = self.call_paths.list_background();
@@ -344,7 +348,7 @@ impl<'a> Contrast<'a> {
     }
 
     /// Estimates how large a regression could have gone unnoticed, as a fraction of the total cost. The smallest detectable growth differs
-    /// between functions. This returns the value that is enough for three out of four of them.
+    /// between functions. A growth of the returned size would be detected in three out of four functions.
     pub(crate) fn estimate_detectable_growth(&self) -> Option<f64> {
         let after = &self.sides[1].column;
         let bar = self.occasion.bar();
@@ -353,15 +357,16 @@ impl<'a> Contrast<'a> {
             let expectation = self.expect(function);
             let cost = after.cost_of_paths(&expectation.judged);
             let rise = || STANDARD_ERRORS_MIN * self.estimate_variance(&expectation, cost, 0.0).sqrt();
-            // `rise` is relative to the mean of the old and the new cost, but the threshold is relative to the old
-            // cost. Convert it.
+            // The growth `rise` is a fraction of the mean of the old and the new cost. Convert it to a fraction of the old cost, as the
+            // threshold `bar.of_function` is.
             let part = |rise: f64| (rise / (1.0 - rise / 2.0).max(0.1)).max(bar.of_function);
             (least..=after.total() / 2.0).contains(&cost).then(|| (cost * part(rise())).max(least) / after.total())
         };
         Some(quantile(self.list_large(least).filter_map(limit), 0.75)).filter(|limit| *limit > 0.0)
     }
 
-    /// Returns a function's actual and expected cost in the sample counts `column`, which take the place of the candidate.
+    /// Compares another set of profiles with the baseline, instead of the candidate. Returns the samples that `function` has in `column`,
+    /// and how many it would have there with unchanged code.
     pub(crate) fn measure(&self, function: &str, column: &CostColumn) -> CostGrowth {
         self.call_paths
             .find(function)
@@ -382,8 +387,8 @@ impl<'a> Contrast<'a> {
     }
 
     fn expect(&self, function: &Function) -> ExpectedCost {
-        // The traffic of one kind of request may be estimated from similar kinds. But their traffic diverges over time, so this is allowed
-        // only if the baseline and the candidate are close in time.
+        // If a kind of request has too little unchanged code, its traffic can be estimated from similar kinds of request. Different kinds
+        // drift apart over time, so allow this only if the baseline and the candidate are close in time.
         let may_borrow = match self.occasion {
             ContrastPurpose::Release { is_close, .. } => is_close,
             // Garbage collection serves no particular kind of request, so its expected cost must be estimated from the other code.
@@ -393,14 +398,14 @@ impl<'a> Contrast<'a> {
         ExpectedCost::new(&function.paths, &self.kinds, self.columns(), may_borrow)
     }
 
-    /// Estimates how much the cost of a function with `size` samples differs from its expected cost by chance, as a relative variance.
-    /// `of_process` is the variance that was measured between individual processes.
+    /// Estimates the noise of a function's growth: how far its cost can deviate from the expected cost by chance, as a relative variance.
+    /// `size` is the function's number of samples. `of_process` is the variance that was measured between individual processes.
     fn estimate_variance(&self, expectation: &ExpectedCost, size: f64, of_process: f64) -> f64 {
         let of_process = of_process.max(PROCESS_NOISE.powi(2));
         let of_processes: f64 =
             self.sides.iter().map(|side| of_process / side.usage.processes.max(1.0) + side.warm_up_variance).sum();
-        // Sampling noise affects both the function and the unchanged call paths that it is compared with. Each is sampled in the baseline
-        // and in the candidate, whose sample counts differ by the factor `growth`.
+        // The last two terms of the result are sampling noise: that of the function, and that of the unchanged code it is compared with.
+        // Both terms cover the baseline and the candidate. The candidate has `growth` times as many samples as the baseline.
         let controls = expectation.main_part().map_or(f64::INFINITY, |part| part.controls.cost());
         let growth = self.sides[1].column.total() / self.sides[0].column.total();
         expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / controls
@@ -418,9 +423,9 @@ impl<'a> Contrast<'a> {
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
             SuspectFunction { function, growth: CostGrowth { actual: whole, expected: (whole - excess).max(0.0) } };
-        // Require one standard error less if a release has a large growth in a function with few samples. Large means that it passes the
-        // strict `EARLY` thresholds. Very few functions do, so false alarms are less likely. Also, with few samples the noise is mostly
-        // sampling noise, which has fewer extreme values than traffic has.
+        // Lower the threshold by one standard error if a function has few samples but grew very much in a release. The growth must pass the
+        // strict thresholds `EARLY`. This is safe for two reasons. Very few functions grow that much, so there are few chances for a false
+        // alarm. And with few samples, most noise is sampling noise, which has fewer extreme values than noise from traffic.
         let is_large = matches!(self.occasion, ContrastPurpose::Release { is_early: false, .. })
             && actual < 4.0 * SAMPLES_MIN
             && excess >= (EARLY.of_total * after.total()).max(EARLY.of_function * expected);
@@ -436,8 +441,9 @@ impl<'a> Contrast<'a> {
             Variance::from_processes(&self.sides.each_ref().map(rises)).value - self.sides[1].usage.processes / actual
         };
         let shows = |column: &&CostColumn| {
-            // A new function has an expected cost of zero, so a single sample would pass the first condition. The second therefore requires
-            // a tenth of the function's overall share.
+            // Check whether the growth also shows in `column`, which is one period or one process. For a new function, a single sample
+            // would be enough, because its expected cost is zero. So the function's share of `column` must also be at least a tenth of its
+            // share of the whole candidate.
             let own = growth_in(column);
             own.rise() >= SHOWN_FRACTION_MIN * growth.rise()
                 && own.actual / column.total() * 10.0 >= actual / after.total()
@@ -504,17 +510,19 @@ impl<'a> Contrast<'a> {
         self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.additional_cost() / 2.0
     }
 
-    /// Whether the function may only seem to have grown by `factor`, because the code that it is compared with became faster. Two
-    /// conditions must hold. One other function has at least the fraction `dominant` of that code's cost. And if that code is unchanged,
-    /// the load per process must have fallen clearly.
+    /// Whether `function` may only seem to have grown by `factor`, because the reference code that it is compared with became faster. Two
+    /// conditions must hold:
+    ///
+    /// - A single function has at least the fraction `dominant` of the cost of the reference code.
+    /// - The reference code became so much cheaper per process that only a clear drop in load could otherwise explain it.
     pub(crate) fn has_faster_neighbour(&self, function: &Function, factor: f64, dominant: f64) -> bool {
         let expectation = self.expect(function);
         let Some(KindPart { cost, controls, .. }) = expectation.main_part() else { return false };
         let [before, after] = self.columns();
         let paths = controls.paths();
         let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
-        // `load` is the change of the load per process, assuming that the code beside the function is unchanged. If the function is
-        // unchanged instead, the load changed by `load * factor`.
+        // `load` is the factor by which the load per process changed, assuming that the reference code is unchanged and `function` became
+        // slower. If `function` is unchanged and the reference code became faster, that factor is `load * factor`.
         let load = controls.growth(after, 0.5) * per_sample(1) / per_sample(0);
         let is_dominant = |other: &Function| {
             let shared = |paths: &[_]| before.cost_of_paths(&intersect(&other.paths, paths));

@@ -15,18 +15,18 @@ use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quanti
 /// request has at most about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// Each group of call paths should have this many samples in the baseline or the candidate, whichever has fewer. Otherwise many groups are
-/// empty by chance and get dropped, and the remaining ones overstate the traffic.
+/// The number of samples that each group of call paths should have in the smaller of the baseline and the candidate. With fewer, many
+/// groups have no samples by chance and are dropped. The remaining groups would then overstate the traffic.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
-/// In a very small profile, a group of call paths may have fewer than [`SHORT_SIDE_SAMPLES`] samples, so that there are still this many
-/// groups.
+/// The number of groups that the call paths of a very small profile are still cut into. To reach this number, a group may have fewer than
+/// [`SHORT_SIDE_SAMPLES`] samples.
 const BUNDLES_MIN: f64 = 64.0;
 /// A function is judged against call paths that are presumed unchanged. These must have at least `SAMPLES_MIN` samples, and at least the
 /// fraction `PART_MIN` of the function's cost.
 const SAMPLES_MIN: f64 = 50.0;
 const PART_MIN: f64 = 0.15;
-/// Two growth factors count as agreeing if they differ by at most this fraction. At exactly this difference their agreement score is one
-/// half. The score is 1 for equal factors, and approaches 0 for very different ones.
+/// Two growth factors count as equal if they differ by at most this fraction. It is also the scale of the score that rates how well two
+/// factors agree. That score is 1 for identical factors, 0.5 at this difference, and near 0 for very different factors.
 pub(crate) const RATIO_TOLERANCE: f64 = 0.07;
 
 /// Call paths whose code is presumed unchanged, like the control group of an experiment. The change in their cost shows how the traffic of
@@ -70,7 +70,7 @@ impl Controls {
         Self { bundles }
     }
 
-    /// Returns the number of samples that all these call paths have in the baseline.
+    /// Returns the total number of samples that these unchanged call paths have in the baseline.
     pub(crate) fn cost(&self) -> f64 {
         self.bundles.iter().map(|(_, cost)| cost).sum()
     }
@@ -80,8 +80,9 @@ impl Controls {
         self.cost() >= SAMPLES_MIN.max(PART_MIN * cost)
     }
 
-    /// Computes the growth factor of each group of call paths from the baseline to `column`, and returns their weighted quantile `part`
-    /// (0.5 is the median). The weights are the square roots of the costs, so that neither one hot stack nor many small ones decide alone.
+    /// Estimates the factor by which the traffic grew from the baseline to `column`. Each group of call paths gives one growth factor. The
+    /// result is the weighted quantile `part` of these factors, where 0.5 is the median. A group's weight is the square root of its cost,
+    /// so that neither one hot stack nor many small ones decide alone.
     pub(crate) fn growth(&self, column: &CostColumn, part: f64) -> f64 {
         let vote = |(paths, cost): &(Vec<_>, f64)| (column.cost_of_paths(paths) / cost, cost.sqrt());
         let mut votes: Vec<(f64, f64)> = self.bundles.iter().map(vote).collect();
@@ -98,9 +99,9 @@ impl Controls {
         self.bundles.len()
     }
 
-    /// Drops the groups of call paths whose code has probably changed, if there are too few groups for a reliable median. It keeps those
-    /// whose growth agrees best with each other and with `unchanged`. That is the growth that unchanged code would show under a constant
-    /// load.
+    /// Drops the groups of call paths whose code has probably changed. This is done only if there are too few groups for a reliable median.
+    /// The kept groups are those whose growth factors are closest to each other and to `unchanged`. `unchanged` is the growth factor that
+    /// unchanged code would have under a constant load.
     pub(crate) fn keep_agreeing(&mut self, after: &CostColumn, unchanged: f64) {
         if self.count() >= ROBUST_COUNT_MIN {
             return;
@@ -111,8 +112,9 @@ impl Controls {
         let best = |score: &dyn Fn(f64) -> f64| {
             self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
         };
-        // If most groups became cheaper and the rest cost the same as before, assume that the cheaper code was optimised. The alternative
-        // is that the load fell and the rest became slower by exactly as much, which is unlikely.
+        // `vote_of_load` is the weight of the assumption that the load was constant. Raise it if most groups of call paths became cheaper,
+        // because their code was probably optimised. The alternative is unlikely: the load fell, and the other groups became slower by
+        // exactly as much.
         let vote_of_load = if best(&support) < (1.0 - RATIO_TOLERANCE) * unchanged { 1.5 } else { 0.5 };
         let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
         self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
@@ -151,7 +153,7 @@ impl Controls {
         (sum / weights, variance / self.count() as f64)
     }
 
-    /// Returns all these call paths as ranges of node numbers, in ascending order.
+    /// Returns the call paths of all groups as ascending ranges of node numbers.
     pub(crate) fn paths(&self) -> Vec<Range<usize>> {
         join_ranges(self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()))
     }
@@ -167,7 +169,8 @@ pub(crate) struct ExpectedCost {
     parts: Vec<KindPart>,
 }
 
-/// The call paths in which a function serves one kind of request.
+/// The part of a function's cost that belongs to one kind of request, such as one route. It comes with the unchanged code that it is
+/// compared with.
 #[derive(Debug)]
 pub(crate) struct KindPart {
     paths: Vec<Range<usize>>,
@@ -201,7 +204,7 @@ impl ExpectedCost {
                 controls.bundles.extend(Controls::from_paths(&intersect(&others, &source.paths), sides).bundles);
                 controls.suffice_for(cost)
             });
-            // A cost such as garbage collection rises and falls with the total, so compare it with all other code.
+            // Some code, such as the garbage collector, rises and falls with the total cost. Use all other code as its reference.
             if !has_enough && may_borrow && kind.follows_all {
                 controls.bundles = vec![(others.clone(), sides[0].cost_of_paths(&others))];
             }
@@ -249,14 +252,15 @@ impl ExpectedCost {
         let cost: f64 = self.parts.iter().map(|part| part.cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
         for KindPart { cost: own, controls, .. } in &self.parts {
-            // Weight each kind of request by its part of the function's cost. Scale the weights so that the weighted sum keeps its real
-            // number of samples, because its sampling noise is derived from that number.
+            // `reference` is a weighted sum of the unchanged code of each kind of request. A kind's weight is its share of the function's
+            // cost. The weights are scaled so that `reference` has as many samples as were really recorded, because its sampling noise is
+            // derived from that number.
             let weight = own / cost * whole / controls.cost();
             reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
         }
         if self.parts.is_empty() {
-            // A function that is not in the baseline may be a job that runs now and then. Compare it with the total cost, to see how much
-            // it varied earlier.
+            // A function that is missing from the baseline may be an occasional job. Use the total cost as its reference, to measure how
+            // much its share varied in earlier profiles.
             reference = history.columns.iter().map(|column| column.total()).collect();
         }
         history.scatter(&history.series(&self.judged), &reference).cautious_variance()

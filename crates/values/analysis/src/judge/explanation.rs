@@ -11,8 +11,10 @@ use crate::report::{LineRow, Place};
 /// The likely cause of a function's growth.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Explanation")]
 pub struct Explanation {
-    /// The activity of the language runtime, such as garbage collection, that has most of the additional cost.
+    /// The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set
+    /// if there is no such activity.
     pub cause: Option<RuntimeWork>,
     /// A new callee that has much of the additional cost. It can be empty.
     pub calls: String,
@@ -21,10 +23,11 @@ pub struct Explanation {
     /// The library or runtime function that the grown function calls, and that has most of the additional cost. It can
     /// be empty.
     pub spent_in: String,
-    /// The application function that calls the library. It is set only if the grown function is a small part deep within that library call,
-    /// and is otherwise empty.
+    /// The application function that calls the library, if the blamed function is a small part deep within that library. Otherwise it is
+    /// empty.
     pub called_by: String,
-    /// The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins.
+    /// The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the
+    /// first line of the blamed function.
     pub place: Option<Place>,
 }
 
@@ -52,8 +55,8 @@ impl Explanation {
         let in_files = lines.iter().filter(|line| !line.place.file.is_empty());
         let Some(costliest) = in_files.max_by_key(|line| line.total.sum) else { return };
         let mut place = costliest.place.clone();
-        // No callee identifies the line that grew, and line numbers cannot be compared between builds. So point to the function's first
-        // line.
+        // Without a responsible callee, the line that grew is unknown, because line numbers cannot be compared between builds. So point to
+        // the function's first line.
         if self.callee().is_empty() {
             place.line = costliest.start_line.max(0);
         }

@@ -9,14 +9,14 @@ use crate::percent::format_percent;
 /// The average resource usage of a set of processes within a time span.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct FleetUsage {
-    /// The average value of one process.
+    /// The average usage of one process, such as CPU nanoseconds per second.
     pub per_process: f64,
     /// The average number of processes that ran at the same time.
     pub processes: f64,
 }
 
 impl FleetUsage {
-    /// The value of all processes together.
+    /// Returns the average usage of all processes together.
     pub fn total_of_all_processes(self) -> f64 {
         self.per_process * self.processes
     }
@@ -27,7 +27,7 @@ impl FleetUsage {
 pub struct CostGrowth {
     /// The measured cost.
     pub actual: f64,
-    /// The cost without the change.
+    /// The cost that the function would have with the same traffic if its code had not changed.
     pub expected: f64,
 }
 
@@ -37,7 +37,8 @@ impl CostGrowth {
         self.actual - self.expected
     }
 
-    /// The additional cost as a fraction of the mean of the actual and the expected cost. It is 2 for a new function.
+    /// Returns the relative growth: the additional cost divided by the mean of the actual and the expected cost. For example, a cost that
+    /// tripled gives 1, and a new function gives 2.
     pub(crate) fn rise(self) -> f64 {
         self.additional_cost() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
@@ -70,8 +71,8 @@ impl CostGrowth {
     }
 }
 
-/// Like [`CostGrowth::describe`], but for a function that is blamed for a growth that was measured in another function, such as its callee.
-/// The text gives only the additional cost, because the blamed function's growth factor is too uncertain.
+/// Like [`CostGrowth::describe`], but for a blamed function whose growth was measured elsewhere, for example in its callee. The text states
+/// only the additional cost, because the growth factor of the blamed function itself is too uncertain.
 pub(crate) fn describe_indirect_growth(amount: &str) -> String {
     format!("has most of the growth for the same work, +{amount}")
 }
@@ -93,7 +94,7 @@ pub(crate) fn describe_doubt(handler: &str, fraction: f64) -> String {
 pub enum NoVerdictReason {
     /// The release has not run for long enough yet.
     TooYoung,
-    /// The release stopped too early. It can be judged if it runs again.
+    /// The release stopped running before it had enough profiles. It can still be judged if it runs again.
     TooShort,
     /// No other version ran before the release.
     NoPredecessor,

@@ -18,7 +18,8 @@ use super::runtime_work::RuntimeWork;
 /// A call with at least this fraction of the program's cost, not counting garbage collection, is a *dispatcher*, such as a main loop. It
 /// distributes requests to handlers, and is not itself a handler.
 const DISPATCHER_SHARE: f64 = 0.6;
-/// To test whether paths grew evenly, they are cut into this many parts. All parts except the fraction [`STRAGGLERS`] must show the growth.
+/// To test whether call paths grew evenly, they are cut into `PARTS` parts of about equal cost. The parts that grew least may fail the
+/// test, as long as they make up at most the fraction [`STRAGGLERS`].
 const PARTS: f64 = 8.0;
 const STRAGGLERS: f64 = 0.2;
 /// A handler's code counts as changed if new callees have this fraction of its cost.
@@ -27,7 +28,7 @@ pub(crate) const NEW_CODE_SHARE_MIN: f64 = 0.1;
 /// noise.
 const STANDARD_ERRORS_MIN: f64 = 3.0;
 
-/// The request handlers of a program, and the calls that dispatch work to them.
+/// The nodes of a call tree that handle requests, and the nodes above them that dispatch requests to those handlers.
 #[derive(Debug, Default)]
 pub(crate) struct Handlers {
     /// The calls that hand out the work, such as a main loop or the layers of a web framework.
@@ -67,7 +68,7 @@ impl Handlers {
         paths.iter().any(|path| self.dispatchers.contains(&path.start))
     }
 
-    /// Returns the paths of the handlers that contain any of `paths`.
+    /// Returns the whole subtree of each request handler that contains one of the call paths `paths`.
     pub(crate) fn enclose(&self, call_paths: &CallPaths, paths: &[Range<usize>]) -> Vec<Range<usize>> {
         let all = self.handlers.iter().map(|node| call_paths.subtree(*node));
         all.filter(|handler| paths.iter().any(|path| handler.contains(&path.start))).collect()
@@ -102,8 +103,8 @@ impl Handlers {
                 .map(|callee| call_paths.subtree(callee.0));
             let has_new_code =
                 new.map(|new| after.cost_of(&new)).sum::<f64>() >= NEW_CODE_SHARE_MIN * after.cost_of_paths(&path);
-            // If this handler rose and fell together with other code in earlier profiles, both serve the same requests. Its traffic is then
-            // not estimated separately.
+            // If this handler's cost rose and fell together with other code in earlier profiles, both serve the same requests. Do not
+            // estimate a separate traffic for such a handler.
             let is_tied = |kind: &WorkKind| {
                 let own = before.cost_of_paths(&intersect(&kind.paths, &path));
                 kind.has_own_traffic
@@ -125,8 +126,9 @@ impl Handlers {
     }
 }
 
-/// Whether the call paths `paths` grew evenly. They are cut into pieces, and nearly every piece must show the fraction `part` of the
-/// overall growth, on a logarithmic scale. For example, with an overall factor of 4 and a `part` of 0.5, a piece must have doubled.
+/// Whether all code in the call paths `paths` grew by a similar factor. The paths are cut into pieces, and nearly every piece must have
+/// grown by the overall factor raised to the power `part`. For example, with an overall factor of 4 and a `part` of 0.5, a piece must have
+/// doubled.
 pub(crate) fn grew_evenly(
     paths: &[Range<usize>],
     [before, after]: [&CostColumn; 2],

@@ -13,12 +13,12 @@ const TOGETHER: f64 = 0.06;
 /// The traffic of one kind of request can be estimated from another kind if the ratio of their costs varies over time by less than this
 /// fraction.
 const SIMILAR: f64 = 0.15;
-/// A call path with less than this fraction of the total cost is too small to count as a separate kind of request. It also does not cause
-/// its caller's subtree to be split.
+/// A call path with less than this fraction of the total cost is too small to count as a separate kind of request. Its variation is also
+/// ignored when deciding whether its caller serves several kinds of request.
 const SHARE_MIN: f64 = 0.002;
 const KINDS_MAX: usize = 64;
-/// A kind of request with at least this fraction of the cost is the bulk of the traffic. It is never treated as varying independently of
-/// the rest.
+/// A kind of request with at least this fraction of the total cost is treated as the service's main traffic. It is never marked as varying
+/// independently of the other requests.
 const MOST: f64 = 2.0 / 3.0;
 
 /// The earlier profiles of a service, as sample counts per call path for each time slice.
@@ -34,8 +34,8 @@ pub(crate) struct CostHistory<'a> {
 /// How much the ratio of two costs varies over time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RatioScatter {
-    /// Pearson's chi-square statistic. `freedom` is its degrees of freedom, and `leverage` is how much it grows per
-    /// unit of variance of the ratio.
+    /// Pearson's chi-square statistic for the hypothesis that the ratio of the two costs is constant. `freedom` is its degrees of freedom.
+    /// `leverage` is how much the statistic rises per unit of relative variance of the ratio.
     chi_square: f64,
     freedom: f64,
     leverage: f64,
@@ -48,11 +48,11 @@ impl RatioScatter {
         if self.leverage > 0.0 { (self.chi_square - self.freedom) / self.leverage } else { f64::INFINITY }
     }
 
-    /// Returns the relative variance of the ratio that a test should assume. It is raised if there are few time slices, because they may
-    /// have been calm by chance.
+    /// Returns a cautious estimate of the relative variance of the ratio, for use in a significance test. The estimate is increased if
+    /// there are few time slices, because a few slices can be unusually steady by chance.
     pub(crate) fn cautious_variance(self) -> f64 {
-        // Without real variation, chi-square is about equal to its degrees of freedom. Subtract that and one standard deviation, because
-        // this part is sampling noise, which is counted separately.
+        // Sampling noise alone makes chi-square about equal to its degrees of freedom. The caller accounts for that noise separately, so
+        // subtract it here, with a margin of one standard deviation.
         let excess = self.chi_square - self.freedom - (2.0 * self.freedom).sqrt();
         if self.freedom > 0.0 && excess > 0.0 { excess / self.leverage * (1.0 + 6.0 / self.freedom) } else { 0.0 }
     }
@@ -124,12 +124,12 @@ impl<'a> CostHistory<'a> {
 pub(crate) struct WorkKind {
     /// The node ranges of the call paths, ascending and disjoint.
     pub(crate) paths: Vec<Range<usize>>,
-    /// The indexes of the kinds whose traffic varies so similarly that this kind's traffic can be estimated from them. The most similar
-    /// comes first.
+    /// The indexes of other kinds of request whose traffic rises and falls much like this one's, the most similar first. They can be used
+    /// to estimate the traffic of this kind of request.
     pub(crate) similar: Vec<usize>,
-    /// Whether the cost of this kind follows the sum of all other work, as that of a garbage collector does.
+    /// Whether the cost of these call paths rises and falls with the total cost of all other code, as that of a garbage collector does.
     pub(crate) follows_all: bool,
-    /// Whether the cost of this kind clearly rose and fell independently of all other work.
+    /// Whether the cost of these call paths clearly rose and fell independently of all other code in earlier profiles.
     pub(crate) has_own_traffic: bool,
     /// Whether the kind was inferred from the shape of the call tree, instead of learnt from the history.
     pub(crate) is_assumed: bool,
@@ -177,8 +177,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> 
         let rest: Vec<f64> =
             history.columns.iter().zip(&kinds[at].series).map(|(all, own)| all.total() - own).collect();
         let of_all = history.scatter(&kinds[at].series, &rest);
-        // Does this kind vary independently of the rest? Never assume so for a kind with most of the cost. Its ratio to the rest would vary
-        // even if only the small rest were unsteady.
+        // Decide whether this kind of request varies independently of the other code. A kind with most of the cost never qualifies. Its
+        // ratio to the small remainder would vary even if only that remainder were unsteady.
         kinds[at].has_own_traffic = of_all.exceeds(SIMILAR) && all.cost_of_paths(&kinds[at].paths) < MOST * all.total();
         kinds[at].follows_all =
             of_all.variance() <= similar.first().map_or(f64::INFINITY, |best| best.1).min(TOGETHER * TOGETHER);
@@ -188,7 +188,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> 
     kinds
 }
 
-/// Cuts the tree into pieces. A piece is an outermost subtree whose parts all rise and fall together, or a single node above such subtrees.
+/// Cuts the call tree into pieces that each serve one kind of request, and returns their node ranges. A subtree stays in one piece if all
+/// its costs rise and fall together in `history`. Otherwise its root becomes a piece, and its callees are cut in the same way.
 fn cut(call_paths: &CallPaths, history: &CostHistory<'_>, all: &CostColumn, least: f64) -> Vec<Range<usize>> {
     let moves_together = |path: &Range<usize>| {
         let whole = history.series(std::slice::from_ref(path));

@@ -25,22 +25,24 @@ use super::runtime_work::{COLLECTOR, RuntimeWork};
 
 /// Functions are scored by how well they explain the additional cost. All that reach this fraction of the best score count as equally good.
 const ALIKE: f64 = 0.9;
-/// A function accounts for a growth on its own if it has this fraction of the additional cost.
+/// A single function is held responsible for a growth if it contains at least this fraction of the additional cost.
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
 /// An application function is blamed for the growth of a library if its calls have at least this fraction of that growth. One half would be
 /// too low: if two callers grew equally, one of them exceeds half by chance.
 const CALLER_SHARE_MIN: f64 = 2.0 / 3.0;
-/// A caller is *large* if its expected cost exceeds its additional cost by this factor. Its name then says little about the change.
+/// A caller counts as large if its expected cost is more than this many times its additional cost. Blaming such a caller would say little
+/// about which code changed.
 const CALLER_SIZE_MAX: f64 = 3.0;
-/// Application code is reported before the runtime (such as the garbage collector) if its additional cost is at least this fraction of the
-/// runtime's. The reason is that code that allocates more also makes the runtime busier.
+/// If both the runtime and an application function grew, the application function is probably the cause: more allocations make the garbage
+/// collector busier. So it is reported first if its additional cost is at least this fraction of the runtime's additional cost.
 pub(crate) const OWN_CODE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// At most this many functions are reported as the causes of a regression.
 const LEADS_MAX: usize = 4;
 
-/// A function that costs more than expected. The growth is in samples of the candidate.
+/// A function that costs more in the candidate than the change in traffic explains. Its actual and its expected cost are both numbers of
+/// samples.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SuspectFunction<'a> {
     pub(crate) function: &'a Function,
@@ -49,7 +51,7 @@ pub(crate) struct SuspectFunction<'a> {
 
 impl SuspectFunction<'_> {
     /// Scores how well this function explains a regression. The score is high if the function has much additional cost and little other
-    /// cost. It is the square of the additional cost divided by its sampling variance.
+    /// cost. It is the squared z-score of the additional cost, considering only sampling noise.
     fn score(&self) -> f64 {
         self.growth.additional_cost().powi(2) / (self.growth.actual + self.growth.expected)
     }
@@ -68,8 +70,8 @@ impl SuspectFunction<'_> {
 pub(crate) struct LeadFunction<'a> {
     /// The function that a person should look at.
     pub(crate) function: &'a Function,
-    /// The function whose growth is reported in numbers. It is `function` if the growth of that function passed the test, and otherwise
-    /// `source`.
+    /// The function whose cost figures the report shows. This is the blamed `function` if its own growth was significant. Otherwise it is
+    /// `source`, in which the growth shows most clearly.
     pub(crate) measured: SuspectFunction<'a>,
     /// The function in which the growth shows most clearly: it has most of the additional cost and little other cost. It is often a library
     /// function.
@@ -126,8 +128,8 @@ impl<'a> LeadFinder<'a, '_> {
         let shared =
             |function: &Function| self.sides[1].cost_of_paths(&intersect(&other.function.paths, &function.paths));
         let shared_cost = shared(lead.measured.function).max(shared(lead.source.function));
-        // Nearly all functions call into the runtime. So the runtime explains the growth of an application function only if their shared
-        // cost is most of that growth.
+        // Nearly all functions call into the runtime, so a small overlap proves nothing. A growth of the runtime explains the growth of an
+        // application function only if the overlap is most of that function's additional cost.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
             return shared_cost > MOST * other.growth.additional_cost();
         }
@@ -140,8 +142,8 @@ impl<'a> LeadFinder<'a, '_> {
         let deepest_own = equals()
             .filter(|suspect| self.own_code.contains(suspect.function))
             .max_by_key(|suspect| suspect.function.depth);
-        // If none of the best functions is application code, prefer the outermost library function, because that is the one that users
-        // call.
+        // If no application function is among those with the best score, choose the outermost library function. It is the one that the
+        // application calls.
         let best = deepest_own.or_else(|| equals().min_by_key(|suspect| suspect.function.depth))?;
         // Name the garbage collector as a whole, because its internal functions mean little to users.
         let is_its_collector = |suspect: &&SuspectFunction<'_>| {
@@ -152,8 +154,8 @@ impl<'a> LeadFinder<'a, '_> {
         Some(*suspects.iter().find(is_its_collector).unwrap_or(best))
     }
 
-    /// Finds the application function that is responsible for the growth of `source`, which is often a library function. Failing that,
-    /// `source` itself is blamed.
+    /// Chooses the function to blame for the growth that was found in `source`, which is often a library function. The choice is the
+    /// responsible application function if there is one, and otherwise `source` itself.
     fn trace(&self, source: SuspectFunction<'a>, suspects: &[SuspectFunction<'a>]) -> LeadFunction<'a> {
         let excess = self.spread_excess(&source);
         let mut distant_caller = None;
@@ -222,13 +224,14 @@ impl<'a> LeadFinder<'a, '_> {
         own_cost >= NEARLY_ALL * self.sides[1].cost_of_paths(&function.paths)
     }
 
-    /// Distributes a function's additional samples over the call tree nodes in and below its calls. All other nodes get 0.
+    /// Returns where in the call tree the additional samples of `suspect` are. Each node of the function or of its callees gets its actual
+    /// samples minus its expected samples. All other nodes get 0.
     fn spread_excess(&self, suspect: &SuspectFunction<'_>) -> CostColumn {
         let [before, after] = self.sides;
         let paths = &suspect.function.paths;
         let expected = (self.expect)(suspect.function).expect_nodes(before, after);
-        // The test that found this growth may have estimated the traffic differently, for example from a known load. Scale the expected
-        // costs of the nodes, so that their sum agrees with that test.
+        // `expected` and `suspect.growth` can be based on different estimates of the traffic, for example if the user said that the load
+        // was the same. Scale the expected costs of the nodes so that their sum agrees with `suspect.growth`.
         let expected_by_test = after.cost_of_paths(paths) * suspect.growth.expected / suspect.growth.actual.max(1e-9);
         let correction = expected_by_test / expected.cost_of_paths(paths).max(1e-9);
         let excess_of = |node: usize| match contains(paths, node) {
@@ -245,8 +248,8 @@ impl<'a> LeadFinder<'a, '_> {
             && !contains(&self.replaced.paths, node)
     }
 
-    /// Returns the deepest application function that has nearly all of the growth of `source`. It is `source` itself, or a function that
-    /// `source` calls directly or indirectly.
+    /// Searches the function `source` and its direct and indirect callees for application code. Returns the deepest application function
+    /// that contains nearly all of the additional cost of `source`.
     fn find_own_code_within(&self, source: &SuspectFunction<'_>, excess: &CostColumn) -> Option<&'a Function> {
         let depth_if_it_has_growth = |function: &Function| {
             let is_within = |path: &&Range<usize>| contains(&source.function.paths, path.start);
@@ -270,8 +273,8 @@ impl<'a> LeadFinder<'a, '_> {
         // Parents are numbered before their children, so one pass finds each node's nearest caller in application code.
         for node in 1..owners.len() {
             let parent = self.call_paths.parent(node);
-            // If it is unknown whether a caller is a library or application code, do not blame a function further up: this caller may be
-            // the cause.
+            // Stop searching upwards at a caller that could be either a library or application code. That caller may be the cause, so a
+            // function further up must not be blamed.
             let is_unknown = |caller: &Function| self.own_code.is_unknown(caller) && !self.is_leaf(caller);
             if self.is_own_call(node) {
                 owners[node] = node;
@@ -283,7 +286,8 @@ impl<'a> LeadFinder<'a, '_> {
         self.find_largest_above(charges, CALLER_SHARE_MIN * excess.total())
     }
 
-    /// Adds up amounts by the function of their node, and returns the function with the largest sum if that exceeds `least`.
+    /// Adds up `amounts`, which are pairs of a call tree node and a cost, per function. Returns the function with the largest sum, if that
+    /// sum exceeds `least`.
     fn find_largest_above(&self, amounts: impl Iterator<Item = (usize, f64)>, least: f64) -> Option<&'a Function> {
         let mut sums: BTreeMap<&str, (&'a Function, f64)> = BTreeMap::new();
         for (node, amount) in amounts.filter(|(_, amount)| *amount != 0.0) {
@@ -336,8 +340,8 @@ impl<'a> LeadFinder<'a, '_> {
     }
 }
 
-/// If the first cause is only an activity of the runtime, such as garbage collection, moves the application function that probably triggers
-/// it to the front.
+/// Reorders the causes of a regression if the first one is only an activity of the runtime, such as garbage collection. The application
+/// function that probably triggers this activity is moved to the front.
 fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
     let least = OWN_CODE_SHARE_MIN * first.measured.growth.additional_cost();
@@ -349,8 +353,9 @@ fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     }
 }
 
-/// If `source` is a new function, returns its deepest caller that existed before. This is for profilers whose names have no package, so
-/// that application code cannot be told from libraries. The new function may belong to a library, so its caller is the safer one to blame.
+/// If `source` is a new function, returns its deepest caller that already existed in the baseline. This is used if function names have no
+/// package, so that application code cannot be distinguished from libraries. The new function might belong to a library, so it is safer to
+/// blame its caller.
 fn find_caller_of_new<'a>(
     source: &SuspectFunction<'_>,
     suspects: &[SuspectFunction<'a>],

@@ -10,10 +10,11 @@ use super::kinds::WorkKind;
 /// `STANDARD_ERRORS_MIN` standard errors of sampling noise.
 const FACTOR: f64 = 1.25;
 const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// If nearly all code of one kind of request has vanished, as after a rename, its traffic cannot be estimated. It is then assumed to have
-/// grown by this factor more than the total cost.
+/// If most code of one kind of request has vanished, as after a rename, the traffic of that kind cannot be estimated. Its growth factor is
+/// then assumed to be that of the total cost, multiplied by this value.
 const UNKNOWN_GROWTH: f64 = 2.5;
-/// Up to this fraction of a caller's self cost can move into a new callee without a detectable drop in the caller's cost.
+/// A new callee may contain code that was extracted from its caller. Up to this fraction of the caller's self cost is assumed to have moved
+/// in that way, because so small a drop cannot be detected.
 const UNNOTICED: f64 = 0.1;
 
 /// The call paths whose cost clearly fell or rose from the baseline to the candidate. They show whether a function's additional cost has
@@ -43,7 +44,8 @@ impl<'a> MovedCost<'a> {
         let expected = CostColumn::from_node_costs((0..nodes).map(|node| before.own(node) * growths[node]));
         let is_clear =
             |more: f64, less: f64| more > less * FACTOR && more - less > STANDARD_ERRORS_MIN * (more + less).sqrt();
-        // A difference is recorded at the innermost paths that show it, so that a loss and a gain under the same caller do not cancel out.
+        // Record each loss or gain of cost at the deepest call path that shows it clearly. Otherwise a loss and a gain below the same
+        // caller would cancel out.
         let book = |more: &CostColumn, less: &CostColumn| {
             let mut booked = vec![0.0; nodes];
             let mut below = vec![0.0; nodes];
@@ -74,8 +76,8 @@ impl<'a> MovedCost<'a> {
         let grown = || paths.iter().filter(|path| self.gains.cost_of(path) > 0.0);
         let callers = join_ranges(grown().map(|path| call_paths.subtree(call_paths.parent(path.start))));
         let nearby = self.losses.cost_of_paths(&intersect(&callers, &others));
-        // Cost that moves to a distant part of the tree appears in new call paths. If existing paths grow, a saving
-        // elsewhere is a coincidence.
+        // If cost moves to a distant part of the call tree, it appears there in new call paths. So count only nodes that are practically
+        // new. If an existing path grows, a saving elsewhere is only a coincidence.
         let nodes =
             judged.iter().flat_map(Range::clone).filter(|node| self.expected.own(*node) * 10.0 < after.own(*node));
         let anywhere = (self.losses.cost_of_paths(&others) - self.gains.cost_of_paths(&others))

@@ -85,7 +85,7 @@ fn remove_task_ids(name: &str) -> Option<String> {
     let mut rest = name;
     while let Some(start) = rest.find(|char: char| char.is_ascii_digit()) {
         let (text, number) = rest.split_at(start);
-        // An id can be hexadecimal.
+        // A process or thread id can be hexadecimal, as in `0x7f3a`.
         let end = number.find(|char: char| !char.is_ascii_hexdigit() && char != 'x').unwrap_or(number.len());
         let word = text.trim_end_matches(ID_SEPARATORS).to_ascii_lowercase();
         let is_task_id = word.len() < text.len() && TASK_WORDS.iter().any(|task| word.ends_with(task));

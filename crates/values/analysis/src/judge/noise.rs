@@ -14,20 +14,22 @@ pub(crate) const ROBUST_COUNT_MIN: usize = 8;
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
 /// A measured variance counts as clearly larger than an expected one if the difference is at least this many standard errors.
 const CLEARLY: f64 = 2.0;
-/// The efficiency of a median: the fraction of the degrees of freedom that it retains.
+/// The statistical efficiency of a median compared with a mean. An estimate from the median of `n` values counts as having this fraction of
+/// `n` as its degrees of freedom.
 const MEDIAN_EFFICIENCY: f64 = 0.4;
 /// Values that deviate by more than this many standard errors are left out of trimmed estimates. `TRIMMED_SQUARE` is
 /// the mean square of a standard normal value after that trimming.
 pub(crate) const TRIM_STANDARD_ERRORS: f64 = 2.7;
 const TRIMMED_SQUARE: f64 = 0.943;
 
-/// A function's cost in each time slice or process of the baseline or the candidate. Each row holds the cost divided by the traffic, and
-/// the traffic, which is the row's weight.
+/// A function's cost per unit of traffic in the baseline or the candidate, with one row per time slice or process. Each row holds that cost
+/// and its weight, which is the amount of traffic.
 #[derive(Default)]
 pub(crate) struct WeightedLevels(Vec<(f64, f64)>);
 
 impl WeightedLevels {
-    /// Builds the rows from pairs of a cost and its traffic. If a pair has no traffic, its cost is added to the next pair.
+    /// Takes the cost and the traffic of each time slice or process, and computes the cost per unit of traffic. The cost of an entry
+    /// without traffic is added to the next entry.
     pub(crate) fn new(costs_and_work: impl Iterator<Item = (f64, f64)>) -> Self {
         let mut carried = 0.0;
         let rows = costs_and_work.filter_map(|(cost, work)| {
@@ -37,7 +39,7 @@ impl WeightedLevels {
         Self(rows.collect())
     }
 
-    /// Builds rows of equal weight.
+    /// Takes one cost per time slice or process, and gives them all the same weight.
     pub(crate) fn from_levels(levels: impl Iterator<Item = f64>) -> Self {
         Self(levels.map(|level| (level, 1.0)).collect())
     }
@@ -50,7 +52,7 @@ impl WeightedLevels {
         self.0.iter().map(|(level, work)| level * work).sum::<f64>() / self.work()
     }
 
-    /// The variance of the mean if the rows are independent.
+    /// Returns the variance of the weighted mean cost, assuming that the time slices or processes are independent.
     fn variance(&self) -> Variance {
         let mean = self.mean();
         let whole = self.work();
@@ -69,13 +71,14 @@ impl WeightedLevels {
         self.variance().freedom
     }
 
-    /// Half the squared difference of each two neighbouring rows. It estimates the variance without slow trends.
+    /// Returns half the squared difference in cost for each pair of consecutive time slices. Each such value estimates the variance of the
+    /// cost, and is unaffected by slow trends.
     fn jumps(&self) -> impl Iterator<Item = f64> {
         self.0.windows(2).map(|pair| (pair[1].0 - pair[0].0).powi(2) / 2.0)
     }
 
-    /// Estimates the part of a row's variance that comes from slow drift, which neighbouring rows share. It uses von
-    /// Neumann's ratio.
+    /// Estimates how much of the variance between time slices comes from slow drift. As in von Neumann's ratio test, it compares the
+    /// overall variance with the differences between consecutive slices.
     fn drift(&self) -> f64 {
         let mean = self.mean();
         let count = self.0.len().max(1) as f64;
@@ -89,7 +92,8 @@ impl WeightedLevels {
         let middle = quantile(self.0.iter().map(|row| row.0), 0.5);
         let count = self.0.len() as f64;
         let square = quantile(self.0.iter().map(|row| (row.0 - middle).powi(2)), 0.5).min(quantile(self.jumps(), 0.5));
-        // `square` is the smaller of two estimates, which makes it about a quarter too low on average. Dividing by 0.75 corrects that.
+        // `square` is the minimum of two estimates of the same quantity. Such a minimum is about 25 % too low on average, and dividing by
+        // 0.75 corrects that.
         let value = if count < 3.0 { 0.0 } else { square / MEDIAN_SQUARE / 0.75 / count };
         Variance { value, freedom: (MEDIAN_EFFICIENCY * count).max(1.0) }
     }
@@ -121,7 +125,8 @@ impl Variance {
         Self { value: self.value.min(value), ..self }
     }
 
-    /// The part of this estimate that clearly exceeds the expected variance.
+    /// Returns by how much this measured variance exceeds the variance `expected`, after allowing a margin for chance. The result is 0 if
+    /// it is not clearly larger.
     pub(crate) fn excess_over(self, expected: f64) -> Self {
         let margin = 1.0 + CLEARLY * (2.0 / self.freedom.max(1.0)).sqrt();
         Self { value: (self.value - margin * expected).max(0.0), ..self }
@@ -135,8 +140,8 @@ impl Variance {
         let mut own = short.variance();
         let other = long.variance();
         let ratio = long.work() / short.work();
-        // If the baseline or the candidate is much shorter than the other, it can miss the rare peaks of a function. It then looks cheap
-        // and steady by luck, so assume that it varies at least as much as the longer one.
+        // A short time range can miss the rare peaks of a function, and then looks cheap and steady by luck. So if one of the two compared
+        // ranges is much shorter and cheaper, assume that it varies at least as much as the longer range.
         if ratio > 2.0 && short.mean() < long.mean() {
             own.value = own.value.max(other.value * ratio);
         }
@@ -144,9 +149,9 @@ impl Variance {
         Self { freedom: sum.freedom.min(own.freedom * (1.0 + 1.0 / ratio).powi(2)), ..sum }
     }
 
-    /// Estimates the variance that slow drift adds to the difference between the baseline and the candidate. For a random walk, that is
-    /// four times the variance of the drift within one of them. The steadier of the two is used, because the other may contain a release,
-    /// which is a real change.
+    /// Estimates the variance that slow drift adds to the difference between the baseline and the candidate. The drift is modelled as a
+    /// random walk, so the result is four times the drift variance within one time range. The range with less drift is used, because the
+    /// other one may contain a real change, such as a release.
     pub(crate) fn from_drift(sides: &[WeightedLevels; 2]) -> Self {
         Self { value: 4.0 * sides[0].drift().min(sides[1].drift()), freedom: 4.0 }
     }
@@ -163,8 +168,8 @@ impl Variance {
     /// Estimates the noise that the known sources do not explain, from how widely the changes of the functions scatter. Each entry holds a
     /// function's residual (its unexplained change) and the variance from the known sources.
     pub(crate) fn from_scatter(functions: &[(f64, f64)]) -> Self {
-        // Start with an estimate from the median, which is robust but imprecise. It only selects the outliers that the first round of the
-        // loop leaves out.
+        // Start with an estimate of the variance from the median, which is robust but imprecise. This starting value decides which
+        // functions the first iteration ignores as outliers.
         let mut value = quantile(functions.iter().map(|(one, known)| one * one / MEDIAN_SQUARE - known), 0.5).max(0.0);
         for _ in 0..ROBUST_COUNT_MIN {
             let mut sum = 0.0;
@@ -186,7 +191,7 @@ impl Variance {
     }
 }
 
-/// Returns the value that `part` of the values do not exceed, or 0 without values.
+/// Returns the quantile `part` of `values`, where 0.5 is the median. Returns 0 if there are no values.
 pub(crate) fn quantile(values: impl IntoIterator<Item = f64>, part: f64) -> f64 {
     let mut values: Vec<f64> = values.into_iter().collect();
     let Some(last) = values.len().checked_sub(1) else { return 0.0 };

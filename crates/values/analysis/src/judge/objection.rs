@@ -1,4 +1,4 @@
-//! The reasons for which a growth is not a regression.
+//! The reasons why a function that costs more than before may still not be a regression.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,12 +6,14 @@ use serde::{Deserialize, Serialize};
 /// Why a function that costs more is not blamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "Objection")]
 pub enum Objection {
     /// The additional cost is below the reporting threshold.
     TooSmall,
-    /// The growth is in new functions that replace old ones, as after a rename. Their common caller is judged instead.
+    /// The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is
+    /// judged instead.
     Replaced,
-    /// The function's cost per process is unchanged, and its share rose only because the load fell.
+    /// The function costs the same per process as before, like a timer. Its share of the total rose only because the load fell.
     ConstantWork,
     /// The growth may be due to more requests. The other functions changed too unevenly to estimate the change in traffic.
     UnclearWork,

@@ -15,8 +15,8 @@ use super::names::{is_task_frame, stable_name};
 #[derive(Clone, Debug, Default)]
 pub struct ApplicationFunctions {
     names: HashSet<String>,
-    /// Whether some of `names` have no package. If so, the query must have recognised application code by its source files, so names
-    /// without a package can be classified too.
+    /// Whether `names` contains functions without a package. If so, the stack filter `own` must have recognised application code by its
+    /// source files. A name without a package that is not in `names` is then known to be a library.
     has_bare_names: bool,
 }
 
@@ -30,8 +30,8 @@ impl ApplicationFunctions {
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
         let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
-        // Functions of the runtime never count as application code here. CLI commands list the garbage collector as such only so that the
-        // stack filter `own` keeps its samples.
+        // Functions of the runtime never count as application code, even if they are in `names`. The CLI adds the garbage collector to the
+        // application code only to keep its samples from being filtered out.
         is_listed && function.work.is_none() && !is_task_frame(&function.name)
     }
 

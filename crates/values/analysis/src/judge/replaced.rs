@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use super::call_paths::{CallPaths, CostColumn, join_ranges};
 
-/// A call path counts as missing from the baseline if its share there is less than this fraction of its share in the candidate, and vice
-/// versa.
+/// Threshold for treating a call path as absent from the baseline or from the candidate. Its share of the cost there must be less than this
+/// fraction of its share in the other one.
 const TRACE: f64 = 0.02;
-/// A call path can have all its samples in the baseline, or all in the candidate, by chance. It counts as clearly removed or added only if
-/// the probability of that is below this value.
+/// A rarely sampled call path can be missing from the baseline or from the candidate by pure chance. A missing path counts as really added
+/// or removed only if the probability of such a coincidence is below this value.
 const CHANCE: f64 = 0.001;
 /// New callees count as replacing the vanished callees only if they cost at most this many times as much. Otherwise they are treated as
 /// added code.
@@ -24,8 +24,8 @@ const SHORT_NAMES_MIN: usize = 3;
 pub(crate) struct Replacements {
     /// The subtrees of vanished callees and of the new callees that replace them, as ascending ranges of node numbers.
     pub(crate) paths: Vec<Range<usize>>,
-    /// One entry for each caller that has gained callees in the candidate. It holds the node of the costliest new callee, and that of the
-    /// costliest vanished callee if there is one.
+    /// One entry for each function that calls new functions in the candidate. The first number is the node of its costliest new callee. The
+    /// second is the node of its costliest callee that has vanished, if there is one.
     pub(crate) new: Vec<(usize, Option<usize>)>,
     is_minified: bool,
 }
@@ -45,8 +45,8 @@ impl Replacements {
         let mut found = Self { is_minified, ..Self::default() };
         let mut callers = vec![0];
         while let Some(caller) = callers.pop() {
-            // Find the costliest callee that is clearly only in the baseline, and likewise for the candidate. Also add up the shares of all
-            // callees that are only in one of them.
+            // Both arrays have one entry for the baseline and one for the candidate. `costliest` is the costliest callee that clearly
+            // occurs only there. `shares` is the summed share of all callees that occur only there.
             let mut costliest = [None::<usize>; 2];
             let mut shares = [0.0; 2];
             let mut differing = Vec::new();

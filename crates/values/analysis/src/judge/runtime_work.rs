@@ -29,6 +29,7 @@ const LOCKS: &[&str] = &[
 /// A kind of work that a runtime does for a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "RuntimeWork")]
 pub enum RuntimeWork {
     /// Finding and freeing unused memory.
     GarbageCollection,

@@ -2,7 +2,7 @@
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
-/// Values that differ by less than this fraction are treated as equal, to ignore rounding errors.
+/// The t-test treats two values as equal if they differ by less than this fraction, so that rounding errors are not significant.
 const ROUNDING: f64 = 1e-6;
 /// The cap on degrees of freedom. Higher values do not change the result noticeably, but make the t distribution slower
 /// to compute.
@@ -11,7 +11,7 @@ const FREEDOM_MAX: f64 = 10_000.0;
 /// The result of testing a difference.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct TestResult {
-    /// The value after minus the value before.
+    /// The candidate's value minus the baseline's value.
     pub(crate) difference: f64,
     /// Standard error of the difference.
     pub(crate) error: f64,
@@ -25,7 +25,8 @@ impl TestResult {
     pub(crate) fn from_t_test([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
         let difference = after - before;
         let freedom = freedom.clamp(1.0, FREEDOM_MAX);
-        // If both sides are constant, the t distribution does not apply. Any difference beyond rounding errors is then certain.
+        // If the values do not vary at all, the standard error is zero and the t distribution does not apply. Any difference larger than a
+        // rounding error is then significant.
         let rounding = ROUNDING * before.abs().max(after.abs());
         let p = match (difference.abs() <= rounding, error > f64::EPSILON * difference.abs()) {
             (true, _) => 1.0,
@@ -41,8 +42,8 @@ impl TestResult {
         [self.difference - reach, self.difference + reach]
     }
 
-    /// Returns how small the standard error would have to be for this difference to be significant at `level`. It assumes that the
-    /// additional data would double the degrees of freedom.
+    /// Returns the standard error at which this difference would become significant at `level`. A smaller error requires more profiles, so
+    /// the calculation assumes twice the current degrees of freedom.
     pub(crate) fn find_deciding_error(&self, level: f64) -> f64 {
         self.difference.abs() / quantile(level, 2.0 * self.freedom)
     }
@@ -57,8 +58,10 @@ fn quantile(two_sided: f64, freedom: f64) -> f64 {
 }
 
 /// Corrects p-values for multiple tests with the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the
-/// input, and they can all be compared with one significance level. Each weight is the share of that level that a test gets. The weights
-/// must be positive, and their expected sum must be at most 1. If it is less, the rest of the level stays unused.
+/// input. They can all be compared with the same significance level.
+///
+/// `weights` divides the significance level among the tests: a test with the weight 0.1 gets a tenth of it. The weights must be positive,
+/// and their expected sum must be at most 1. A smaller sum makes the tests stricter than necessary.
 pub(crate) fn adjust_by_holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
     let mut order: Vec<usize> = (0..weighted.len()).collect();

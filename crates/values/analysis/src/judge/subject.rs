@@ -49,11 +49,11 @@ impl MeasuredResource {
 
     /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores. Returns the
     /// value and the unit.
-    pub fn to_display_rate(self, per_second: f64) -> (f64, &'static str) {
+    pub fn to_display_rate(self, cost_per_second: f64) -> (f64, &'static str) {
         match self {
-            Self::Cpu => (per_second / 1e9, "cores"),
-            Self::Wall => (per_second / 1e9, "seconds/s"),
-            _ => (per_second, "bytes/s"),
+            Self::Cpu => (cost_per_second / 1e9, "cores"),
+            Self::Wall => (cost_per_second / 1e9, "seconds/s"),
+            _ => (cost_per_second, "bytes/s"),
         }
     }
 
@@ -73,7 +73,7 @@ impl MeasuredResource {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
-    /// The smallest amount that a leak must add between two restarts of a process.
+    /// Returns how much a process must grow between two restarts for a leak to be reported, in bytes or goroutines.
     pub(crate) fn rise_min(self) -> f64 {
         match self {
             Self::Goroutines => 30.0,

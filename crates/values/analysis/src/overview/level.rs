@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 /// Minimum number of values from which a usual level is computed.
 const VALUES_MIN: usize = 4;
-/// A value counts as unusual if its distance from the usual level exceeds two thresholds. One is the fraction `PART_MIN` of that level, and
-/// the other is `SPREADS_MIN` standard deviations.
+/// Thresholds for an unusual value in a time series. The value must differ from the usual level by more than the fraction `PART_MIN` of
+/// that level. It must also differ by more than `SPREADS_MIN` standard deviations.
 const PART_MIN: f64 = 0.35;
 const SPREADS_MIN: f64 = 3.0;
-/// A deviation that lasts fewer than `LASTING_STEPS` time steps is reported only if it is a spike. A spike exceeds the usual level by more
-/// than `SPIKE_FACTOR` times the threshold for longer deviations.
+/// A deviation from the usual level is normally reported only if it lasts at least `LASTING_STEPS` time steps. A shorter one is reported as
+/// a spike if it rises above the usual level by more than `SPIKE_FACTOR` times the normal threshold.
 const LASTING_STEPS: usize = 5;
 const SPIKE_FACTOR: f64 = 4.0;
 /// Multiplying the median absolute deviation of normally distributed values by this factor gives their standard deviation.
@@ -22,6 +22,7 @@ const GROWTH_MIN: f64 = 0.25;
 
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Deviation")]
 pub struct Deviation {
     /// The start of the deviation's first time step, in Unix milliseconds.
     pub from_ms: i64,
@@ -36,7 +37,7 @@ pub struct Deviation {
 /// The usual level of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct UsualLevel {
-    /// The median of the series.
+    /// The median of the values of the time series.
     pub value: f64,
     spread: f64,
 }

@@ -22,7 +22,8 @@ impl RequestId {
         };
         find(32).map(Self::Trace).or_else(|| find(16).map(Self::Span)).ok_or_else(|| {
             StatusError::invalid_argument(
-                "the id must be a trace id (32 hex digits), a span id (16 hex digits) or a traceparent, and must not be all zeros",
+                "invalid trace or span id: the id must be a trace id (32 hex digits), a span id (16 hex digits) or a W3C traceparent \
+                 header, and must not be all zeros",
             )
         })
     }

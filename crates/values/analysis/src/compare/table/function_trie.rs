@@ -12,13 +12,13 @@ const NO_FUNCTION: u32 = u32::MAX;
 /// Maps each stored function name to the function's number, and to whether it occurs in both the baseline and the candidate.
 pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 
-/// A call trie with which the values of call paths are added up per function. Functions that are not tested get no nodes. The cost of a
-/// renamed, replaced or unknown function is attributed to its caller.
+/// A prefix tree of call stacks, used to add up the costs of call paths per function. It has nodes only for the functions whose cost
+/// including callees is needed. The cost of a renamed, replaced or unknown function is attributed to its caller.
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
     trie: CallTrie,
-    /// Two numbers for each call path. The first is the path's trie node, or that of its nearest caller with a node. The second is the
-    /// function that gets the path's self cost.
+    /// For each call path, a trie node and a function number. The node is that of the path itself or, if it has no node, of its nearest
+    /// caller that has one. The function is the one to which the path's self cost is attributed.
     owners: Vec<(u32, u32)>,
     /// For each function that has a node in the trie: the function's number, and the ID of its name in the trie.
     names: Vec<(u32, u32)>,
@@ -26,7 +26,8 @@ pub(super) struct FunctionTrie {
 }
 
 impl FunctionTrie {
-    /// Builds the trie. Only functions that are marked in `wanted` get nodes, and therefore a total cost.
+    /// Builds the trie from the call paths `paths`. `wanted` has one flag per function number. Only functions whose flag is true get nodes,
+    /// so only their cost including callees is computed.
     pub(super) fn new(
         paths: &Tree,
         places: &[NodePlace],
@@ -34,8 +35,9 @@ impl FunctionTrie {
         replaced: &Replacements,
         wanted: &[bool],
     ) -> Self {
-        // Below a renamed or replaced call, costs normally go to the caller. A function that is in both the baseline and the candidate
-        // keeps its cost there, unless a minifier generated its name.
+        // The cost of a renamed or replaced function, including its callees, normally goes to its caller. The exception is a callee that
+        // exists in both the baseline and the candidate: it keeps its cost. Names that a minifier generated do not qualify, because they
+        // change with each build.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
         let mut owners = Vec::with_capacity(places.len());
