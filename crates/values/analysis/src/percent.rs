@@ -1,6 +1,6 @@
 //! Formats changes as percentages.
 
-/// Fractions smaller than this are formatted as 0 %.
+/// A relative change smaller than this is shown as `0 %`, without a sign.
 pub(crate) const NEGLIGIBLE_FRACTION: f64 = 0.0005;
 
 /// Formats a fraction with its sign: `+30 %`, `−3.6 %`, `0 %`.
@@ -16,7 +16,7 @@ pub(crate) fn sign(value: f64) -> &'static str {
     }
 }
 
-/// Formats the size of a fraction, with one decimal below 10 %.
+/// Formats the absolute value of a fraction as a percentage, such as `30 %`. Values below 10 % get one decimal, as in `3.6 %`.
 pub(crate) fn format_percent(fraction: f64) -> String {
     let percent = fraction.abs() * 100.0;
     let text = if percent < 10.0 { format!("{percent:.1}") } else { format!("{percent:.0}") };

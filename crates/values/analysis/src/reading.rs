@@ -48,6 +48,7 @@ const PROFILED_PART_MIN: f64 = 0.09;
 /// How the value of a [`Reading`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "Measure")]
 pub enum Measure {
     /// An amount, such as CPU time, per second. Only the time that is covered by profiles counts.
     Rate,
@@ -60,14 +61,16 @@ pub enum Measure {
 
 /// The rate, average or sum of all selected profiles, or of one group of them in a group-by query.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Reading")]
 pub struct Reading {
-    /// The exact sum of the stored values.
+    /// The exact sum of the profiles' sample values, as they are stored.
     pub sum: i64,
     /// The number of pushed profiles. For a group, this includes the profiles of the group's processes that have no samples of the group.
     pub profiles: u64,
     /// How many seconds of the range the profiles cover.
     pub seconds: f64,
-    /// The sum of the durations that are recorded in the profiles, in seconds. It is not sent to clients.
+    /// The total time for which the profiler ran, in seconds, according to the durations in the profiles. This field is not sent to
+    /// clients.
     #[serde(skip)]
     pub profiled_seconds: f64,
     /// The average number of processes that ran at once during `seconds`.
@@ -82,20 +85,21 @@ pub struct Reading {
     pub text: String,
     /// The rate, average or sum per process. A rate counts only the time in which the process ran.
     pub per_process: f64,
-    /// The value of all processes added up.
+    /// The rate, average or sum of all processes added together. For example, it is 6 GiB if three processes each use 2 GiB on average.
     pub together: f64,
-    /// When the first profile began; 0 without profiles.
+    /// When the first profile began, in Unix milliseconds. It is 0 if there are no profiles.
     pub first_ms: i64,
-    /// When the last profile began; 0 without profiles.
+    /// When the last profile began, in Unix milliseconds. It is 0 if there are no profiles.
     pub last_ms: i64,
-    /// The yearly cost of the usage in `together`, if the measurement has a price. It is set only for the total and the groups in a
-    /// response of `/api/v1/readings`.
+    /// The money that the CPU or memory use of all processes costs per year, if a price is configured for that resource. It is set only for
+    /// the total and the groups in a response of `/api/v1/readings`.
     #[serde(flatten)]
     pub cost: Option<YearlyCost>,
 }
 
 /// A caveat that helps to interpret a result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Note")]
 pub struct Note {
     /// A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`,
     /// `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`,
@@ -120,7 +124,7 @@ impl Note {
     }
 }
 
-/// What one process pushed for one profile type: when it pushed, and the sums of its profiles.
+/// The profiles of one type that one process pushed: when it pushed them, and what their sample values add up to.
 #[derive(Clone, Debug)]
 pub struct ProcessPushes {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
@@ -131,7 +135,8 @@ pub struct ProcessPushes {
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
     groups: Vec<GroupSumsByPushSummary>,
-    /// The weight of each of the process's profiles when a snapshot value, such as memory in use, is averaged.
+    /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
+    /// often gets a higher weight.
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
     kept_share: f64,
@@ -159,7 +164,8 @@ struct Cohort {
 /// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of the [`Cohort`]s that they belong to.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Pairs of an index into `Readings::processes` and an index into that process's `groups`.
+    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `Readings::processes`. The second
+    /// selects an entry in that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
 }
@@ -206,21 +212,21 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// Computes the rates, averages or sums. `parts` has one entry per profile type, which says when each process pushed and what its
-    /// profiles add up to.
+    /// Computes the rates, averages or sums. `pushes_by_profile_type` has one entry per profile type. Each entry says when the processes pushed profiles,
+    /// and what the values of those profiles add up to.
     ///
-    /// The result can be corrected for profiles that sampling rules have dropped. For that, `parts` must be grouped by the labels in
-    /// `scope.group_by`, followed by [`label_name::SAMPLING_RULE`].
-    pub fn new(parts: Vec<PushCoverage>, scope: ReadingQueryParams) -> Self {
-        let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = scope;
-        let are_states = is_snapshot_type(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
-        let part_count = parts.len();
+    /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type` by the labels in
+    /// `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
+    pub fn new(pushes_by_profile_type: Vec<PushCoverage>, params: ReadingQueryParams) -> Self {
+        let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = params;
+        let are_states = is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
+        let part_count = pushes_by_profile_type.len();
         let mut processes = Vec::new();
-        for (part, coverage) in parts.into_iter().enumerate() {
+        for (part, coverage) in pushes_by_profile_type.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                // Some entries are not single processes, but precomputed sums: over many similar processes (a pool), or over an hour. A
-                // label of such an entry holds the weight of its profiles.
+                // An entry in the list of processes can also be a precomputed sum, either over many similar processes or over an hour. Such
+                // an entry has a label with its weight, which is the factor by which a rate multiplies its values.
                 let weights = [PROCESS_POOL_LABEL, label_name::HOURLY_SUM_WEIGHT]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
@@ -274,8 +280,8 @@ impl Readings {
         let mut numbers = HashMap::new();
         for (at, process) in self.processes.iter().enumerate() {
             let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
-            // Returns the process's value for one group-by label. Internal labels are not in `process.labels`. They are equal in all series
-            // of one process and profile type, so take them from the process's first group.
+            // Returns the process's value for one group-by label. Internal labels are missing from `process.labels`, so read them from the
+            // first entry of `process.groups`. Any entry would do, because an internal label has one value per process and profile type.
             let value = |(position, name): (usize, &String)| {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
@@ -332,7 +338,7 @@ impl Readings {
         self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }
 
-    /// The labels that differ between the series of one push.
+    /// Returns, for each service, the names of the labels whose values differ between the samples of one push, such as `handler`.
     pub fn sample_labels(&self) -> &SampleLabelNames {
         &self.sample_labels
     }
@@ -442,8 +448,8 @@ impl Readings {
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {
             Measure::Rate => {
-                // Divide by the time that all selected profiles cover, instead of the time that this group covers. The rates of the groups
-                // then add up to the total rate.
+                // Divide by the time that all selected profiles cover, even if the profiles of this group-by group cover less. The rates of
+                // all groups then add up to the total rate.
                 let [rate, per_process] =
                     [all_ms, process_ms].map(|ms| divide(weighted_sum * 1000.0, ms) * self.rate_scale);
                 (rate, per_process, rate)
@@ -509,7 +515,8 @@ pub fn rate_unit_and_factor(profile_type: &ProfileType) -> (String, f64) {
         unit => return (format!("{unit}/s"), 1.0),
     };
     let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
-    // Generic sample types such as `samples` and `time` do not say whether CPU time was measured. Only for those, check the profile's name.
+    // The sample types `samples` and `time` do not say whether CPU time was measured. In that case, decide by the profile's name, such as
+    // `process_cpu`.
     let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time")
         && !profile_type.period_type.starts_with("wall");
     let is_cpu = is_cpu(&profile_type.sample_type) || (is_unnamed && is_cpu(&profile_type.name));

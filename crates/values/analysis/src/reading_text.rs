@@ -8,14 +8,14 @@ use crate::reading::{Measure, Reading};
 const ONE_PROCESS_MAX: f64 = 1.05;
 
 /// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
-/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `unit` is the unit of the
+/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `sample_unit` is the unit of the
 /// sum.
-pub fn format_explanation_suffix(reading: &Reading, unit: &str) -> String {
+pub fn format_explanation_suffix(reading: &Reading, sample_unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
             format!(
                 " ({} in {})",
-                format_value(reading.sum as f64, unit),
+                format_value(reading.sum as f64, sample_unit),
                 format_count_with_noun(reading.profiles, "profile")
             )
         }
@@ -32,10 +32,10 @@ pub fn is_average_of_several(reading: &Reading) -> bool {
     reading.measure == Measure::Average && reading.processes > ONE_PROCESS_MAX
 }
 
-/// Returns a cost as a whole number in the unit of the profile type, such as bytes or nanoseconds. For an average, such as memory in use,
-/// that is `value` rounded. For a rate or a sum, it is `sum`.
-pub fn value_in_profile_unit(measure: Measure, sum: i64, value: f64) -> i64 {
-    if measure == Measure::Average { value.round() as i64 } else { sum }
+/// Returns an aggregated value as a whole number in the unit of the profile type, such as bytes or nanoseconds. If `measure` is an average,
+/// as for memory in use, the result is `aggregated_value` rounded. If it is a rate or a sum, the result is `sample_sum`, the sum of the stored sample values.
+pub fn value_in_profile_unit(measure: Measure, sample_sum: i64, aggregated_value: f64) -> i64 {
+    if measure == Measure::Average { aggregated_value.round() as i64 } else { sample_sum }
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::reading::{Measure, Note, Reading};
 
 /// The response of `/api/v1/readings`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Report")]
 pub struct Report {
     /// The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles.
     pub profile_types: Vec<String>,
@@ -28,7 +29,7 @@ pub struct Report {
     /// One row for each combination of values of the `groupBy` labels, largest value first.
     #[serde(default)]
     pub groups: Vec<GroupRow>,
-    /// The number of groups before the limit was applied.
+    /// The number of groups that were found. `groups` has fewer rows if the request limits their number.
     #[serde(default)]
     pub groups_found: usize,
     /// The duration of one time step of `series`, in milliseconds. It is 0 if no series was requested.
@@ -46,13 +47,13 @@ pub struct Report {
     /// The functions, costliest first.
     #[serde(default)]
     pub functions: Vec<FunctionRow>,
-    /// The number of functions before the limit was applied.
+    /// The number of functions that were found. `functions` has fewer rows if the request limits their number.
     #[serde(default)]
     pub functions_found: usize,
     /// The packages, costliest first.
     #[serde(default)]
     pub packages: Vec<PackageRow>,
-    /// The number of packages before the limit was applied.
+    /// The number of packages that were found. `packages` has fewer rows if the request limits their number.
     #[serde(default)]
     pub packages_found: usize,
     /// The binaries whose frames are only addresses because debug information is missing, costliest first. They are
@@ -139,13 +140,14 @@ impl Report {
 
 /// The result for one combination of values of the `groupBy` labels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "GroupRow")]
 pub struct GroupRow {
     /// The values of the `groupBy` labels. A label that the group lacks is left out.
     pub labels: BTreeMap<String, String>,
     /// The rate, average or sum of the group's profiles.
     #[serde(flatten)]
     pub reading: Reading,
-    /// The group's part of the whole selection, from 0 to 1.
+    /// The fraction that this group contributes to the total of all selected profiles, from 0 to 1.
     pub share: f64,
     /// The group's rate, average or sum in each time step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -157,8 +159,9 @@ pub struct GroupRow {
 
 /// The cost of one part of the selected profiles, such as a function, a package or a source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Amount")]
 pub struct Amount {
-    /// The exact sum of the stored values.
+    /// The exact sum of the sample values, as they are stored in the profiles.
     pub sum: i64,
     /// The rate, average or sum. Its unit is the `value_unit` of the response's `total`.
     pub value: f64,
@@ -173,10 +176,10 @@ pub struct Amount {
 }
 
 impl Amount {
-    /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total`.
-    pub fn new(sum: i64, value: f64, total: &Reading) -> Self {
-        let share = if total.value == 0.0 { 0.0 } else { value / total.value };
-        Self { sum, value, share, text: format_rate_or_amount(value, &total.value_unit), cost: None }
+    /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total_of_all_profiles`.
+    pub fn new(sum: i64, value: f64, total_of_all_profiles: &Reading) -> Self {
+        let share = if total_of_all_profiles.value == 0.0 { 0.0 } else { value / total_of_all_profiles.value };
+        Self { sum, value, share, text: format_rate_or_amount(value, &total_of_all_profiles.value_unit), cost: None }
     }
 }
 
@@ -207,6 +210,7 @@ pub struct FunctionRow {
 
 /// A line of source code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Place")]
 pub struct Place {
     /// The path of the file, as recorded in the profile.
     pub file: String,
@@ -231,7 +235,7 @@ pub struct LineRow {
     /// The cost of the line itself.
     #[serde(rename = "self")]
     pub own: Amount,
-    /// The cost including its calls, inlined or not.
+    /// The cost of the line, including the functions that it calls and those that were inlined into it.
     pub total: Amount,
     /// The part of `total` that is spent in each inlined function, by its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -252,8 +256,9 @@ pub struct PackageRow {
 
 /// The cost of the addresses without names in one program or library.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BinaryRow")]
 pub struct BinaryRow {
-    /// The name of the file.
+    /// The file name of the program or library.
     pub binary: String,
     /// The sum of the self costs of the binary's addresses that have no function name.
     #[serde(rename = "self")]
@@ -265,6 +270,7 @@ pub struct BinaryRow {
 
 /// One line in a tree of callers or callees.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "CallRow")]
 pub struct CallRow {
     /// The distance from the requested function, which has depth 0.
     pub depth: usize,
@@ -283,6 +289,7 @@ pub struct CallRow {
 
 /// A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ScaledTree")]
 pub struct ScaledTree {
     /// The bars of the flame graph.
     pub flamebearer: Flamebearer,
@@ -299,7 +306,7 @@ pub struct Flamebearer {
     /// One list for each depth of the flame graph, with four numbers per bar. They are the gap to the previous bar, the total value, the
     /// self value, and the index into `names`.
     pub levels: Vec<Vec<i64>>,
-    /// The total of the root.
+    /// The total value of the root bar, which spans the whole flame graph.
     pub num_ticks: i64,
     /// The largest self value of any bar.
     pub max_self: i64,
@@ -307,6 +314,7 @@ pub struct Flamebearer {
 
 /// The response of `/api/v1/readings/types`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindList")]
 pub struct KindList {
     /// The kinds of measurement in the selected profiles, the most common kinds first.
     pub kinds: Vec<KindRow>,
@@ -317,12 +325,13 @@ pub struct KindList {
 
 /// One kind of measurement, such as `cpu`, and the profile types that contain it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindRow")]
 pub struct KindRow {
     /// The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID.
     pub name: String,
     /// The IDs of the profile types that a query for `name` reads.
     pub profile_types: Vec<String>,
-    /// The unit of sums.
+    /// The unit of the stored sample values and of their sums, such as `nanoseconds` or `bytes`.
     pub unit: String,
     /// `average` for a snapshot value such as memory in use, otherwise `rate`. If the profiles have no duration, a query returns a sum
     /// instead of a rate.
@@ -335,7 +344,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Returns a reading of `value` cores.
+    /// Returns a test value that represents a CPU rate of `value` cores.
     pub(crate) fn cores(value: f64) -> Reading {
         Reading { measure: Measure::Rate, value, value_unit: "cores".to_owned(), ..Reading::default() }
     }

@@ -38,25 +38,25 @@ impl CostsByTimeStep {
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
-    /// Adds a query result, `part`, after multiplying its values by `factor`. All profiles in `part` must have that same weight.
-    pub fn add(&mut self, part: FunctionSeries, factor: f64) {
+    /// Adds a query result, `function_series`, after multiplying its values by `weight`. All profiles in `function_series` must have that same weight.
+    pub fn add(&mut self, function_series: FunctionSeries, weight: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
-        for totals in part.totals {
+        for totals in function_series.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = Cost::from_sum_and_weight(point.value, factor);
+                let cost = Cost::from_sum_and_weight(point.value, weight);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
         }
-        for series in part.functions {
+        for series in function_series.functions {
             let costs = self
                 .functions
                 .entry(series.function)
                 .or_insert_with(|| vec![SelfAndTotalCost::default(); self.all.len()]);
             for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
-                costs[step] += SelfAndTotalCost::from_point(point, factor);
+                costs[step] += SelfAndTotalCost::from_point(point, weight);
             }
         }
     }
@@ -68,7 +68,8 @@ impl CostsByTimeStep {
         group_points * GROUP_POINT_BYTES + self.functions.len() * self.all.len() * size_of::<SelfAndTotalCost>()
     }
 
-    /// The cost of a group, or of all groups, over the whole range.
+    /// Returns the cost over the whole time range of the samples whose group-by labels have the values in `group`. With `None`, all samples
+    /// count.
     pub fn total(&self, group: Option<&GroupByValues>) -> Cost {
         match group {
             None => self.all.iter().copied().sum(),
@@ -76,14 +77,14 @@ impl CostsByTimeStep {
         }
     }
 
-    /// The cost of a group, or of all groups, in each step.
+    /// Returns the cost in each time step of the samples whose group-by labels have the values in `group`. With `None`, all samples count.
     pub fn by_step(&self, group: Option<&GroupByValues>) -> Vec<Cost> {
         let Some(group) = group else { return self.all.clone() };
         let costs = self.groups.get(group);
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `with_sums` is true, it also
+    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `should_fill_total_sums` is true, it also
     /// fills in `row.total_sums`.
     ///
     /// The function's share in a time step is computed over the last `window_steps` steps. See
@@ -92,7 +93,7 @@ impl CostsByTimeStep {
         &self,
         row: &mut FunctionRow,
         series: &[Option<f64>],
-        with_sums: bool,
+        should_fill_total_sums: bool,
         window_steps: usize,
     ) {
         let zeros = || vec![SelfAndTotalCost::default(); self.all.len()];
@@ -108,7 +109,7 @@ impl CostsByTimeStep {
             add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(),
             &all,
         );
-        if with_sums {
+        if should_fill_total_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
         }
@@ -131,21 +132,21 @@ fn add_rounds(costs: impl Iterator<Item = Cost>, window_steps: usize) -> Vec<Cos
     costs.iter().enumerate().map(of_round).collect()
 }
 
-/// Derives the time series of a subset of the samples, such as one function. Each value of `series` is multiplied by `part / whole` for
-/// that time step.
+/// Derives the time series of a subset of the samples, such as one function. Each value of `series` is multiplied by the share of
+/// `subset_costs` in `total_costs` for that time step.
 ///
-/// If `whole` has no samples in a step, the share is unknown and the result is `None`. The exception is a step whose value in `series` is
+/// If a step has no samples at all, the share is unknown and the result is `None`. The exception is a step whose value in `series` is
 /// 0, which stays 0.
 pub fn scale_series_by_share(
     series: &[Option<f64>],
-    part: impl Iterator<Item = Cost>,
-    whole: &[Cost],
+    subset_costs: impl Iterator<Item = Cost>,
+    total_costs: &[Cost],
 ) -> Vec<Option<f64>> {
     let value = |((value, part), whole): ((&Option<f64>, Cost), &Cost)| match *value {
         Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),
         value => value.filter(|value| *value == 0.0),
     };
-    series.iter().zip(part).zip(whole).map(value).collect()
+    series.iter().zip(subset_costs).zip(total_costs).map(value).collect()
 }
 
 #[cfg(test)]

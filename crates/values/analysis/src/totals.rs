@@ -48,7 +48,8 @@ impl FilteredReadings {
         self.restrict(None, self.readings.total())
     }
 
-    /// The groups, largest value first. With a filter on samples, a group without such samples is left out.
+    /// Returns one row for each combination of values of the `group_by` labels, largest value first. If the query has a stack or span
+    /// filter, combinations without matching samples are left out.
     pub fn groups(&self, group_by: &[String]) -> Vec<(GroupByValues, GroupRow)> {
         let restrict = |(group, reading): (GroupByValues, Reading)| {
             let reading = self.restrict(Some(&group), reading);
@@ -69,7 +70,8 @@ impl FilteredReadings {
         groups.into_iter().zip(shares).map(row).collect()
     }
 
-    /// The value of a group, or of the whole selection, in each step.
+    /// Returns the rate, average or sum in each time step of the chart. `group` selects the samples by the values of their group-by labels.
+    /// With `None`, all groups count.
     pub fn series(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
         let series = group.map_or_else(|| self.readings.series(), |group| self.readings.group_series(group));
         match &self.samples {
@@ -83,7 +85,8 @@ impl FilteredReadings {
         }
     }
 
-    /// The sum of a group, or of the whole selection, in each step.
+    /// Returns the sum of the stored sample values in each time step of the chart. `group` selects the samples by the values of their
+    /// group-by labels. With `None`, all groups count.
     pub fn sums(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
         let sums = group.map_or_else(|| self.readings.sums(), |group| self.readings.group_sums(group));
         let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
@@ -93,7 +96,8 @@ impl FilteredReadings {
         sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
     }
 
-    /// Returns the caveats about the rate or average. Spans and traces are plain sums, so they have none.
+    /// Returns the caveats about the rate or average, such as gaps in the profiles. A query for certain spans or traces returns plain sums,
+    /// so it has no such caveats.
     pub fn notes(&self) -> Vec<Note> {
         if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
     }
@@ -132,10 +136,10 @@ impl FilteredReadings {
     }
 }
 
-/// Returns each group's share of the total. The shares add up to 1.
+/// Returns each group-by group's share of the total. The shares add up to 1.
 ///
-/// Per-process averages do not add up, so shares are computed from `together`, the sum over all processes. A group whose profiles have no
-/// duration has no rate. Such groups divide the remaining share among them, in proportion to their sums.
+/// A share is computed from the group's value over all its processes (`together`), because averages per process do not add up. Groups whose
+/// profiles have no duration have no rate. They split the share that the other groups leave, in proportion to their sums.
 fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
     let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
     let by_sum = |group: &Reading| total.measure == Measure::Sum || group.measure == Measure::Sum;

@@ -13,7 +13,8 @@ pub fn short_profile_type_name(profile_type: &str) -> String {
     profile_type.split(':').take(2).collect::<Vec<_>>().join(":")
 }
 
-/// Whether this is a CPU profile, in time or in samples, which the Go compiler accepts for profile-guided optimisation.
+/// Whether a profile type measures CPU use, in nanoseconds or as a number of samples. The Go compiler accepts these types for
+/// profile-guided optimisation.
 pub fn is_cpu_profile_type(profile_type: &str) -> bool {
     let parts: Vec<&str> = profile_type.split(':').collect();
     matches!(parts[..], [_, "cpu", "nanoseconds", ..] | [_, "samples", "count", "cpu", _])

@@ -20,6 +20,7 @@ const CALLER_SHARE_MIN: f64 = 0.05;
 
 /// One well-known way in which a service wastes CPU time, such as compiling regular expressions repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Waste")]
 pub struct Waste {
     /// The name of the rule, which never changes: `regexp-compile`.
     pub rule: String,
@@ -40,6 +41,7 @@ pub struct Waste {
 
 /// A function in the service's own code, as opposed to libraries, that causes wasted CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Caller")]
 pub struct Caller {
     /// The name of the function.
     pub function: String,
@@ -49,13 +51,13 @@ pub struct Caller {
 
 /// Applies all rules, and returns the costliest waste first.
 ///
-/// `cpu` holds the CPU time of all processes of a service, which together use `cores`. `allocations` holds their
+/// `cpu_tree` holds the CPU time of all processes of a service, which together use `cores`. `allocation_tree` holds their
 /// allocated bytes, and is used to find the code that causes garbage collection.
-pub fn find_cpu_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Waste> {
+pub fn find_cpu_waste(cpu_tree: &Tree, cores: f64, allocation_tree: Option<&Tree>) -> Vec<Waste> {
     if cores < WASTED_CORES_MIN {
         return Vec::new();
     }
-    let calls = Calls::new(cpu);
+    let calls = Calls::new(cpu_tree);
     let apply = |rule: &Rule| {
         let own = calls.cost_below(rule.functions, rule.blame == Blame::Creators);
         let share = own.total / calls.total;
@@ -65,7 +67,7 @@ pub fn find_cpu_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec
         let callers = match rule.blame {
             Blame::CallersOr(others) if own.rank_callers().is_empty() => calls.cost_below(others, false).rank_callers(),
             Blame::Callers | Blame::CallersOr(_) | Blame::Creators => own.rank_callers(),
-            Blame::Allocations => allocations.map(|tree| Calls::new(tree).rank_allocators()).unwrap_or_default(),
+            Blame::Allocations => allocation_tree.map(|tree| Calls::new(tree).rank_allocators()).unwrap_or_default(),
         };
         Some(Waste {
             rule: rule.name.to_owned(),
@@ -88,8 +90,8 @@ pub fn find_cpu_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec
 
 /// Finds well-known kinds of wasted CPU time in a single profile file, and returns advice for each. A file does not show how many cores the
 /// program uses in production. So [`WASTED_CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
-pub fn list_cpu_waste_advice(cpu: &Tree) -> Vec<String> {
-    find_cpu_waste(cpu, f64::MAX, None)
+pub fn list_cpu_waste_advice(cpu_tree: &Tree) -> Vec<String> {
+    find_cpu_waste(cpu_tree, f64::MAX, None)
         .iter()
         .map(|waste| format!("The program {}. {}", waste.describe(""), waste.remedy))
         .collect()
@@ -130,8 +132,9 @@ struct Node {
     parent: usize,
     name: usize,
     value: f64,
-    /// The nearest function at or above this node that belongs to the service's own code, with its origin and its index in `names`. If the
-    /// stack has no such function, a library function is used, because the service may be that library.
+    /// The function that is held responsible for this node's cost, as its origin and its index in `names`. It is the innermost function on
+    /// the stack that the service's developers wrote. If the stack has none, a library function is used, because the profiled service may
+    /// itself be that library.
     owner: Option<(CodeOrigin, usize)>,
 }
 
@@ -168,8 +171,8 @@ impl<'a> Calls<'a> {
         #[derive(Clone, Copy)]
         enum NodeState {
             Outside,
-            /// The node is one of `functions`, or is called by one. The fields are the name index of the outermost such function on the
-            /// stack, and the node that called that function.
+            /// The node is inside a call to one of `functions`. The first field is the index in `names` of the outermost such function on
+            /// the stack. The second is the index of the node that called it.
             Below(usize, usize),
             Excused,
         }
@@ -177,8 +180,8 @@ impl<'a> Calls<'a> {
         let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
         let is_skipped: Vec<bool> =
             self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
-        // For each node, `callers` holds the node that counts as the caller of its children. That is the node itself or, for a skipped
-        // constructor, its nearest ancestor that is not skipped.
+        // `callers` has one entry per node, which says which node counts as the caller of that node's children. Normally it is the node
+        // itself. If the node is a constructor that must be skipped, it is the nearest ancestor that is not skipped.
         let mut shares = Shares::default();
         let mut places = vec![NodeState::Outside];
         let mut callers = vec![0];

@@ -15,7 +15,8 @@ const TICKS: f64 = (1_u64 << 46) as f64;
 /// The smallest integer to which a fractional weight may be scaled. Rounding then changes the weight by at most 0.05 %, which does not
 /// affect the displayed digits.
 const WHOLE_WEIGHT_MIN: f64 = 1000.0;
-/// Weights are stored as fixed-point integers. Their resolution is chosen so that the first weight added to a tree becomes this integer.
+/// Profile weights are fractional, but are stored as integers so that sums are exact. All weights of a tree are multiplied by one factor,
+/// which turns the first added weight into this integer.
 const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 
 /// A call tree with two numbers per stack. One is the plain sum of its stored values. The other is its weighted value, which is its
@@ -23,8 +24,10 @@ const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 #[derive(Debug, Default)]
 pub struct WeightedTree {
     sums: Tree,
-    /// The weighted self value of each node of `sums`, in multiples of `unit`. Node 0 is the root. Integers are used because a sum of
-    /// floats depends on the order of its terms. The result would then depend on how the profiles are spread over blocks.
+    /// The self value of each node of `sums`, multiplied by the weights of its profiles, in multiples of `unit`. Node 0 is the root.
+    ///
+    /// The values are integers because a sum of floats depends on the order of its terms. With floats, a query's result would depend on how
+    /// the profiles are spread over storage blocks.
     units: Vec<i128>,
     /// The weighted value that corresponds to 1 in `units`.
     unit: f64,
@@ -92,8 +95,8 @@ impl WeightedTree {
 }
 
 /// Lays out the result of [`WeightedTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
-pub fn tree_to_flame_graph(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledTree {
-    tree_view_to_flame_graph(&tree.view(max_nodes), scale)
+pub fn tree_to_flame_graph(tree: &Tree, value_per_integer: f64, max_nodes: Option<usize>) -> ScaledTree {
+    tree_view_to_flame_graph(&tree.view(max_nodes), value_per_integer)
 }
 
 /// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
@@ -104,16 +107,16 @@ pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledTree {
 }
 
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
-/// weight. The integers are small enough to multiply values up to `sum` without overflow. Returns `None` if rounding would then change a
+/// weight. The integers are small enough to multiply values up to `sample_sum_max` without overflow. Returns `None` if rounding would then change a
 /// weight by more than 0.05 %.
-pub fn to_integer_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
-    if let [only] = factors {
+pub fn to_integer_weights(fractional_weights: &[f64], sample_sum_max: i64) -> Option<(Vec<i64>, f64)> {
+    if let [only] = fractional_weights {
         return Some((vec![1], *only));
     }
-    let scale = factors.iter().copied().reduce(f64::max)? * sum.max(1) as f64 / (i64::MAX / 4) as f64;
+    let scale = fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64 / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
-    Some((factors.iter().map(weight).collect::<Option<_>>()?, scale))
+    Some((fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale))
 }
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges

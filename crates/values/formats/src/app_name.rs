@@ -19,7 +19,8 @@ impl AppName {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (app, labels) = text.split_once('{').map_or((text, ""), |(app, labels)| (app, labels));
         let mut name = Self { app: checked_app(app.trim())?.to_owned(), labels: BTreeMap::new() };
-        // Text after the closing brace is ignored. If the brace is missing, the last label is still kept.
+        // Parse the labels leniently. Ignore any text after the closing brace, and keep the last label even if the closing brace is
+        // missing.
         let mut rest = Some(labels);
         while let Some(labels) = rest {
             let end = labels.find(['=', ',', '}']).unwrap_or(labels.len());

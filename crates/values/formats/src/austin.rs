@@ -70,7 +70,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
             }
             let metrics = truncate_for_error(metrics);
             return Err(FormatError::malformed(format!(
-                "line {at}: {metrics:?} is not a valid value for the mode of this Austin profile"
+                "line {at}: invalid Austin profile: {metrics:?} is not a valid measurement for the mode (wall, cpu, memory or full) in its header"
             )));
         };
         add(&mut wall, stack, if mode == Mode::Cpu { 0 } else { time })?;
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn other_metrics_are_refused() {
         assert!(
-            seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: \"1,0,2\" is not a valid value for the mode")
+            seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: invalid Austin profile: \"1,0,2\" is not a valid measurement")
         );
         assert!(seen("gc", "P1 1").starts_with("unknown mode \"gc\" of Austin"));
         assert!(!is_recognised("# made by austin: 1\nmain 3\n") && !is_recognised("main 3\n# austin: 3\n"));

@@ -40,7 +40,7 @@ struct Attachments<'a> {
     labels: Option<&'a [u8]>,
 }
 
-/// Decodes a request body in the `stated` format. If the body is clearly in another format, the
+/// Decodes a request body in the `declared_format` format. If the body is clearly in another format, the
 /// detected format is used instead.
 ///
 /// # Errors
@@ -48,17 +48,17 @@ struct Attachments<'a> {
 pub fn decode(
     body: &Bytes,
     content_type: &str,
-    stated: Option<Format>,
-    source: &IngestQueryParams,
+    declared_format: Option<Format>,
+    params: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let mut decoded = if content_type.contains(FORM) {
-        decode_form(body, content_type, stated, source, limits)?
+        decode_form(body, content_type, declared_format, params, limits)?
     } else {
-        decode_file(body, stated, Attachments::default(), source, limits)?
+        decode_file(body, declared_format, Attachments::default(), params, limits)?
     };
-    if !source.has_time {
-        move_into_window(&mut decoded, source.from_ns, limits);
+    if !params.has_time {
+        move_into_window(&mut decoded, params.from_ns, limits);
     }
     if decoded.series.is_empty() && decoded.skipped.is_empty() && !body.is_empty() {
         decoded.skipped.push("the profile holds no samples".to_owned());
@@ -146,7 +146,8 @@ fn decode_file(
 ) -> Result<DecodedBody, FormatError> {
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
     if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
-        // The pprof decoder handles gzip itself, under the size limit of a profile.
+        // Pass the body on without decompressing it. The pprof decoder handles gzip itself, and applies the size limit for a single
+        // profile.
         return read(Format::Pprof, body).or_else(|refused| match decompress(body, limits.body_bytes_max) {
             Ok(plain) => fall_back(Format::Pprof, &plain, refused, read),
             Err(_) => Err(refused),
@@ -240,8 +241,8 @@ fn read(
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::parse_folded(&text, limits)?;
             let mut decoded =
                 DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
-            // An empty profile normally records that the process was idle. If invalid lines were skipped, that conclusion is not safe, so
-            // discard the empty profile.
+            // A profile without samples normally means that the process was idle. Here it may be empty only because invalid lines were
+            // skipped, so do not record the process as idle.
             if !decoded.skipped.is_empty() {
                 decoded.idle.clear();
             }
@@ -261,7 +262,8 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
     decoded
 }
 
-/// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
+/// Converts stacks from a format without metadata, such as folded stacks, to a series. The profile type comes from the suffix of the
+/// application name, as in `app.cpu`. The sample rate comes from the request's query parameters.
 fn stacks_to_series(stacks: Stacks, per_count: i64, source: &IngestQueryParams) -> Result<DecodedBody, FormatError> {
     let (service, kind) = SuffixProfileType::split_suffix_or_cpu(&source.app.app);
     let (head, factor) = kind.head(source, source.period_ns());

@@ -17,8 +17,8 @@ use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
 
 /// Number of lines at the start of a file that are searched for the `events:` header.
 const HEADER_LINES_MAX: usize = 200;
-/// A function counts as an entry point if it costs more than the recorded calls to it account for. The excess must be above this fraction
-/// of those calls' cost, because costs in the file are rounded.
+/// The relative tolerance for rounding errors in the costs of a callgrind file. If a function's total cost exceeds the cost of all recorded
+/// calls to it by more than this fraction, it must have unrecorded callers. It then counts as an entry point of the program.
 const ROUNDING: f64 = 0.01;
 
 /// Whether the text begins with a header that names its events.

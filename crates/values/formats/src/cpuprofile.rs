@@ -58,7 +58,8 @@ struct Node<'a> {
     self_size: Option<Number>,
     children: Option<Vec<Integer<i64>>>,
     parent: Option<Integer<i64>>,
-    /// Index of the parent in the node list. Only [`nested`] writes this field.
+    /// The index of this node's parent in the list of nodes. V8 never writes this field. It is added when [`nested`] converts an old file
+    /// with nested nodes to a flat list.
     above: Option<usize>,
     // Old files put the call frame's fields directly in the node, and count lines from 1.
     #[serde(borrow)]
@@ -89,7 +90,8 @@ struct LineTicks {
     ticks: Number,
 }
 
-/// The id of the node that a sample hit. Samples of heap profiles are objects, which are ignored because the nodes carry the same sizes.
+/// The id of the call tree node in which a sample was taken. In a heap profile, a sample is a JSON object instead of an id. Such samples
+/// are ignored, because the nodes already hold the allocated sizes.
 #[derive(Clone, Copy, Debug, Default)]
 struct SampledNode(i64);
 
@@ -235,7 +237,7 @@ fn not_cpuprofile(error: impl fmt::Display) -> FormatError {
     FormatError::malformed(format!("not a .cpuprofile file: {error}"))
 }
 
-/// Microseconds per node, summed over the samples that hit it.
+/// Returns the self time of each call tree node, in microseconds. It is the total duration of the samples that were taken in that node.
 fn values_from_samples(
     file: &File<'_>,
     samples: &[SampledNode],
@@ -260,7 +262,8 @@ fn values_from_samples(
     Ok(values)
 }
 
-/// Microseconds per node, for files that have only hit counts.
+/// Returns the self time of each call tree node, in microseconds, for a file that has only the number of samples per node. Every sample
+/// gets the same duration.
 fn values_from_hits(nodes: &[Node<'_>], start: Option<f64>, end: Option<f64>) -> Vec<f64> {
     let hits = |node: &Node<'_>| node.hit_count.map_or(0.0, |hits| hits.0.max(0.0));
     let all: f64 = nodes.iter().map(hits).sum();

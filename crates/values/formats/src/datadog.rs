@@ -74,8 +74,8 @@ pub(crate) fn series(
         };
         let is_delta = name.contains("delta-");
         if format == Format::Pprof && !plain.is_empty() {
-            // Node.js profiles and Go's delta profiles carry the end of their period as their
-            // timestamp, instead of the start.
+            // A profile's timestamp should be the start of the profiled time. Datadog's Node.js profiles and Go delta profiles carry the
+            // end instead, so detect that and correct it.
             let is_late = |time_ns: i64, duration_ns: i64| {
                 let is_near_end = |start_ns: i64| {
                     time_ns.abs_diff(start_ns.saturating_add(duration_ns)) < duration_ns.unsigned_abs() / 2

@@ -73,7 +73,8 @@ impl Format {
     }
 }
 
-/// Recognises the captures that memray and heaptrack compress with LZ4 or Zstandard, without unpacking more than their beginning.
+/// Recognises a compressed raw output file of the memory profilers memray or heaptrack, and returns the error that says how to convert it.
+/// Only the beginning of the LZ4 or Zstandard data is decompressed.
 pub fn detect_compressed_capture(body: &[u8]) -> Option<DetectError> {
     captures::binary(&first_bytes::<{ captures::MAGIC_BYTES }>(body))
 }
@@ -144,7 +145,7 @@ fn stacks(text: &str) -> Result<Format, DetectError> {
     let LineCounts { lines: all, counted, numbered, table_rows, count_first, stacks, multi_frame } = counts;
     match counted {
         0 if all == 0 => Err(DetectError::Empty),
-        // Allow one line for the table's header.
+        // Treat the text as a table, such as CSV, if all lines but one look like table rows. That one line may be the table's header.
         0 if table_rows > 0 && table_rows + 1 >= all => Err(DetectError::Foreign {
             what: "a table of stacks and counts",
             advice: "replace the separator before each count with a space",

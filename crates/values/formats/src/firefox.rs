@@ -27,8 +27,8 @@ const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of distinct thread names. Further threads are grouped as `other threads`.
 const NAMES_MAX: usize = 1000;
 const NS_PER_MS: f64 = 1e6;
-/// The [profile types](SuffixProfileType::from_suffix) that can be decoded from one thread. Each is given as the suffix that selects it in
-/// an application name, as in `app.cpu`.
+/// The [profile types](SuffixProfileType::from_suffix) that a thread in a Firefox profile can provide. They are named like the suffix of an
+/// application name, such as `cpu` in `app.cpu`.
 const KINDS: [&str; 4] = ["wall", "cpu", "bytes", "alloc_space"];
 
 /// One measured quantity of a thread, such as CPU time: a value and a stack for each sample.

@@ -40,7 +40,7 @@ struct Metadata {
     sample_rate: i64,
 }
 
-/// Decodes one series, of the type that the document names.
+/// Decodes a flamebearer document (a flame graph as JSON) into one series. The profile type is taken from the document's metadata.
 pub(crate) fn series(
     text: &str,
     source: &IngestQueryParams,
@@ -56,7 +56,7 @@ pub(crate) fn series(
     }
     let mut stacks = Stacks::new(limits, text.len());
     if !add_bars(&mut stacks, &document.flamebearer)? {
-        return Err(FormatError::malformed("the flamebearer document is not valid: its `levels` are inconsistent"));
+        return Err(FormatError::malformed("the flamebearer document is not valid: the bars in `levels` do not form a valid flame graph"));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
     let unit = match metadata.units.as_str() {
@@ -172,7 +172,7 @@ mod tests {
         for (from, to) in [("[0,5,1,1]", "[0,5,1]"), ("[0,5,1,1]", "[0,5,1,9]"), ("[0,5,1,1]", "[9,5,1,1]")] {
             assert_eq!(
                 seen(&DOCUMENT.replace(from, to)).unwrap_err(),
-                "the flamebearer document is not valid: its `levels` are inconsistent"
+                "the flamebearer document is not valid: the bars in `levels` do not form a valid flame graph"
             );
         }
         for (from, to) in [("\"version\":1", "\"version\":2"), ("\"single\"", "\"double\"")] {

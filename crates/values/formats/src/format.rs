@@ -35,7 +35,7 @@ pub enum Format {
     GoText,
     /// The heap files of jemalloc.
     Jemalloc,
-    /// A flame graph as JSON, the format in which ad hoc profiles are downloaded.
+    /// A flame graph as JSON, as in the downloads of ad hoc profiles. An ad hoc profile is a file that a user uploaded only to view it.
     Flamebearer,
     /// OTLP profiles, protobuf.
     Otlp,
@@ -93,10 +93,10 @@ impl Format {
     }
 
     /// Looks up a format by name. `groups` and `collapsed` are aliases of `folded`.
-    pub fn from_name(word: &str) -> Option<Self> {
-        match word {
+    pub fn from_name(name: &str) -> Option<Self> {
+        match name {
             "groups" | "collapsed" => Some(Self::Folded),
-            _ => Self::ALL.into_iter().find(|format| format.name() == word),
+            _ => Self::ALL.into_iter().find(|format| format.name() == name),
         }
     }
 

@@ -68,8 +68,8 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
     let book = AddressBook::read(text, &mut rows)?;
-    // The last stack line, until the `t*` line with its counts for all threads has been read. Other count lines are ignored. Those before
-    // the first stack are totals for the file, and those of single threads are already included in `t*`.
+    // `pending` holds a line with a stack until its counts have been read. They are in the following line that starts with `t*`, which
+    // means all threads. Other lines with counts are ignored, because they hold totals for the whole file or for a single thread.
     let mut pending: Option<(usize, &str)> = None;
     for (at, line) in lines.take_while(|(_, line)| *line != "MAPPED_LIBRARIES:") {
         if line.starts_with(HEADER) {

@@ -43,7 +43,7 @@ pub(crate) fn series(
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     if body.is_empty() {
-        return Err(FormatError::malformed("the recording is empty"));
+        return Err(FormatError::malformed("the JFR recording is empty: it has 0 bytes"));
     }
     let labels = labels.map(LabelsSnapshot::parse).transpose()?.unwrap_or_default();
     let mut profiles = Profiles::new(source, &labels, limits);
@@ -111,7 +111,7 @@ pub(crate) fn series(
              jdk.ExecutionSample, or record with settings=profile",
         ));
     }
-    let message = format!("the recording is unfinished: its last {unfinished} bytes were left out");
+    let message = format!("the recording is unfinished: its last {unfinished} bytes are not a complete JFR chunk and were skipped");
     Ok(DecodedBody {
         series,
         idle: profiles.idle,

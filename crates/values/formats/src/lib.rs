@@ -104,7 +104,7 @@ pub struct IngestQueryParams {
     pub from_ns: i64,
     /// End of the profile, in nanoseconds since the Unix epoch.
     pub until_ns: i64,
-    /// If true, the profile gets the time `from_ns`, regardless of the time in its file.
+    /// If true, the profile's start time is set to `from_ns`, even if the uploaded file states another time.
     pub is_now: bool,
     /// Whether the query string states a time. If not, `from_ns` is the current time, and a time in the file takes precedence.
     pub has_time: bool,
@@ -115,7 +115,8 @@ pub struct IngestQueryParams {
 }
 
 impl IngestQueryParams {
-    /// The service name in the request. It is used to report a body that could not be decoded.
+    /// Returns the service name from the label `service_name`, or else from the application name. It identifies the service in the report
+    /// about a body that could not be decoded.
     pub fn service(&self) -> &str {
         let stated = self.app.labels.get(label_name::SERVICE_NAME).filter(|name| !name.is_empty());
         stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
@@ -208,7 +209,7 @@ pub enum FormatError {
     /// The suffix of the application name, such as `.cpu` in `app.cpu`, is not a known profile type. This is a separate variant because the
     /// server's response to this error depends on the body's format.
     #[error(
-        "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the name in .cpu, .wall, .inuse_space or another of docs/ingest.md"
+        "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the application name in .cpu, .wall, .inuse_space or another suffix listed in docs/ingest.md"
     )]
     UnknownType(String),
     /// The body is an OTLP export. The caller passes it to [`otlp::decode`] with its memory budget.

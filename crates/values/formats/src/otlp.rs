@@ -27,18 +27,18 @@ use self::wire::{Export, Profile};
 pub use self::wire::{ExportResponse, PartialSuccess, UndecodedExportRequest};
 use crate::DecodedBody;
 
-/// Decodes all profiles of an OTLP request. `is_newest` is true if a header of the request declares the newest version of the OTLP profiles
+/// Decodes all profiles of an OTLP request. `declares_newest_schema` is true if a header of the request declares the newest version of the OTLP profiles
 /// schema.
 ///
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.
 pub fn decode(
-    raw: &UndecodedExportRequest,
-    is_newest: bool,
+    request: &UndecodedExportRequest,
+    declares_newest_schema: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
 ) -> Result<DecodedBody, StatusError> {
-    read(raw, is_newest, budget)
+    read(request, declares_newest_schema, budget)
         .and_then(|export| convert::series(&export, now_ns))
         .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
 }
@@ -47,15 +47,15 @@ pub fn decode(
 /// 1.9 are tried. If both fail, the error for 1.10 is returned.
 fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudget) -> Result<Export, String> {
     if raw.resource_profiles.is_empty() {
-        return Err("the request has no resource profiles".to_owned());
+        return Err("the request has no resource profiles: its field `resource_profiles` is empty".to_owned());
     }
     if raw.dictionary.is_none() {
         return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
             .to_owned());
     }
     if is_newest && raw.json_layout == wire::JSON_LAYOUT_1_7 {
-        return Err("the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1: \
-             remove the version header, or update the exporter"
+        return Err("the request uses the field names of opentelemetry-proto 1.7, but the header \
+             OTLP-Profiles-Development-Version selects a newer schema: remove that header, or update the exporter"
             .to_owned());
     }
     let evidence = match raw.json_layout {
@@ -98,7 +98,7 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
             *referenced = true;
         }
     }
-    // Entry 0 of each table is a placeholder that nothing has to reference.
+    // Skip entry 0 of the attribute table. In OTLP, that entry is a placeholder for "not set", so it may be unused.
     referenced.iter().skip(1).all(|referenced| *referenced)
 }
 

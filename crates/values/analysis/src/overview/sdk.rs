@@ -51,9 +51,9 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
-/// Lists the kinds of profile that the service's SDK supports but that are not in `sent`, each with instructions for enabling it.
+/// Lists the kinds of profile that the service's SDK supports but that are not in `received_topics`, each with instructions for enabling it.
 /// `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
-pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], sent: &[Topic]) -> Vec<MissingKind> {
+pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], received_topics: &[Topic]) -> Vec<MissingKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
     let describe = |&(topic, how): &(Topic, &str)| {
@@ -66,7 +66,7 @@ pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], sent
         };
         MissingKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
     };
-    advice.iter().filter(|(topic, _)| !sent.contains(topic)).map(describe).collect()
+    advice.iter().filter(|(topic, _)| !received_topics.contains(topic)).map(describe).collect()
 }
 
 #[cfg(test)]

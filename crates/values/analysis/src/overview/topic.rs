@@ -9,7 +9,8 @@ use crate::kind::{MeasurementKind, group_types_by_measurement, is_related_measur
 use crate::reading::rate_unit_and_factor;
 use crate::type_name::sample_unit_of;
 
-/// The labels that name the endpoint of a sample, the best first.
+/// The labels that can name the endpoint, such as an HTTP route, that was being served when a sample was taken. They are in order of
+/// preference.
 pub const ENDPOINT_LABELS: [&str; 9] = [
     "span_name",
     "endpoint",
@@ -30,6 +31,7 @@ pub const REQUEST_STACKS_FILTER: &str =
 /// The category of a kind of measurement. An overview lists the topics in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "Topic")]
 pub enum Topic {
     /// Time on a CPU.
     Cpu,
@@ -63,21 +65,21 @@ impl Topic {
     }
 }
 
-/// Returns the kinds of measurement among the profile type IDs in `types`, sorted by topic. If a profile has both a count and another unit,
+/// Returns the kinds of measurement among the profile type IDs in `profile_type_ids`, sorted by topic. If a profile has both a count and another unit,
 /// the count is left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
-pub fn list_overview_measurement_kinds(types: &[String]) -> Vec<MeasurementKind> {
+pub fn list_overview_measurement_kinds(profile_type_ids: &[String]) -> Vec<MeasurementKind> {
     let is_count = |id: &str| sample_unit_of(id) == "count";
     let has_amount =
-        |id: &str| types.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
-    let mut kinds = group_types_by_measurement(types);
+        |id: &str| profile_type_ids.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
+    let mut kinds = group_types_by_measurement(profile_type_ids);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
     kinds.sort_by_key(Topic::from_kind);
     kinds
 }
 
 /// Returns the display name of a kind of measurement.
-pub fn measurement_display_name(kind: &str) -> &str {
-    match kind {
+pub fn measurement_display_name(kind_name: &str) -> &str {
+    match kind_name {
         "cpu" => "CPU",
         "wall" => "Wall clock",
         "mutex" => "Mutex delay",
@@ -95,9 +97,9 @@ pub fn has_idle_threads(kind: &MeasurementKind) -> bool {
     Topic::from_kind(kind) == Topic::Waiting && !measures_lock_waiting(&kind.name)
 }
 
-/// Whether a kind measures only the waiting for locks.
-pub fn measures_lock_waiting(kind: &str) -> bool {
-    kind.starts_with("mutex") || kind.split([':', '_', '-']).any(|word| word == "lock")
+/// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.
+pub fn measures_lock_waiting(kind_name: &str) -> bool {
+    kind_name.starts_with("mutex") || kind_name.split([':', '_', '-']).any(|word| word == "lock")
 }
 
 #[cfg(test)]

@@ -20,16 +20,16 @@ const OVERLAP_FACTOR: f64 = 1.2;
 /// A push may arrive slightly early. If at least this fraction of the previous profile's duration has passed, the two profiles are treated
 /// as consecutive instead of overlapping.
 const EARLY_PART: f64 = 0.9;
-/// Decides whether a process was already running when the profiled time began. It was if its first push follows within this fraction of its
-/// push interval. The same rule applies at the end of the profiled time. A whole interval would be too much, because a process that
-/// replaces another starts one interval later.
+/// A process counts as running from the start of the profiled time if its first push is late by less than this fraction of its push
+/// interval. For example, a process that pushes every 15 s may be up to 14.7 s late. The same rule applies at the end of the profiled time.
+///
+/// A whole interval would be too much, because a process that replaces another starts one interval later.
 const EDGE_PART: f64 = 0.98;
-/// A process with only one profile can still count as running throughout, if the profiled time is at most this many push intervals long.
-/// Its next profile may not have arrived yet. In a longer time, the profile counts as a one-off upload.
+/// A process with only one profile may still be running, because its next profile may not have arrived yet. That is assumed only if the
+/// profiled time is at most this many push intervals long. Otherwise, the profile counts as a one-off upload.
 const SINGLE_INTERVALS_MAX: i64 = 3;
-/// A sampling rule drops profiles at random, so a gap in the pushes does not prove that a process has stopped. The process counts as
-/// stopped if the chance that sampling caused the gap is below this value. If the process pushes again later, the chance must be below the
-/// square of this value.
+/// The probability below which a gap between pushes is no longer explained by a sampling rule, which drops profiles at random. After such
+/// an unlikely gap, the process counts as stopped. A gap that is followed by more pushes must be twice as long to count as a pause.
 const SILENCE_CHANCE: f64 = 0.005;
 /// The push interval of most agents. It is assumed for a process whose profiles have no duration and are thinned out by a sampling rule.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
@@ -57,9 +57,11 @@ pub struct PushPeriod {
     pub weight: f64,
     /// When the profile that ends last in this period ended, in Unix milliseconds.
     end_ms: i64,
-    /// The process's push interval, if this is its first period or the first after a pause; otherwise 0.
+    /// The time between two pushes of the process, in milliseconds. It is set only in the first period after the process started or resumed
+    /// pushing, and is 0 in other periods.
     opening_ms: i64,
-    /// The process's push interval, if this is its last period or the last before a pause; otherwise 0.
+    /// The time between two pushes of the process, in milliseconds. It is set only in the last period before the process stopped or paused
+    /// pushing, and is 0 in other periods.
     closing_ms: i64,
 }
 
@@ -80,7 +82,8 @@ impl PushPeriod {
         self.process_ms() / self.represented_duration_ms().max(1) as f64
     }
 
-    /// Changes the start and end of the period, and adjusts the weight so that the rate stays the same.
+    /// Changes the time range that the period's profiles represent. Their `weight` is scaled by the same factor as the length of the range,
+    /// so that the rate stays the same.
     fn hold(&mut self, from_ms: i64, until_ms: i64) {
         self.weight *= (until_ms - from_ms) as f64 / self.represented_duration_ms() as f64;
         self.from_ms = from_ms;
@@ -119,18 +122,20 @@ impl Sampled {
 }
 
 impl Rhythm<'_> {
-    /// Returns the mean gap between the pushes in the summary at index `at`, in milliseconds. `None` if it has only one push.
+    /// Returns the mean time between the consecutive pushes that the [`PushSummary`] at index `at` describes, in milliseconds. Returns
+    /// `None` if it describes only one push.
     fn within(&self, at: usize) -> Option<i64> {
         let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
         Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
-    /// Returns the gap between the last push of the summary at index `at` and the first push of the next summary, in milliseconds.
+    /// Returns the time between two batches of pushes, in milliseconds. It is measured from the last push in the [`PushSummary`] at index
+    /// `at` to the first push in the next one.
     fn after(&self, at: usize) -> Option<i64> {
         Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
     }
 
-    /// Whether the process kept pushing without a pause from the summary at index `at` to the next summary.
+    /// Whether the process kept pushing without a pause between two batches of pushes: the [`PushSummary`] at index `at`, and the next one.
     fn continues(&self, at: usize) -> bool {
         let Some(gap) = self.after(at) else { return false };
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
@@ -141,21 +146,23 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// Estimates the process's push interval at the start of the summary at index `at`, in milliseconds.
+    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch of pushes ([`PushSummary`]) with the
+    /// index `at`.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// Estimates the process's push interval at the end of the summary at index `at`, in milliseconds. If the summary has only one push,
-    /// the shorter of the two previous gaps is used. The longer gap may include a restart.
+    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch of pushes ([`PushSummary`]) with the index
+    /// `at`. If the batch has only one push, the two previous gaps between batches are considered. The shorter one is used, because the
+    /// longer may include a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
     }
 }
 
-/// Converts each summary of consecutive pushes into an [`PushPeriod`], which says how much time those pushes represent. The caller fills
-/// in each period's `sum`. No period extends far beyond `range_end_ms`.
+/// Computes how much time the pushes of one process represent. It returns one [`PushPeriod`] for each summary of consecutive pushes. The
+/// caller fills in each period's `sum`. No period extends far beyond `range_end_ms`, the end of the queried range.
 ///
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
 /// profiles that followed it.
@@ -172,7 +179,8 @@ pub(super) fn hold_summaries(
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
     let period = |(at, summary): (usize, &PushSummary)| {
         let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
-        // If only some pushes in the summary have a duration, assume that the others last as long as those do on average.
+        // Some of these profiles may not state a duration. Assume that each of them lasted as long as the mean of the profiles that do
+        // state one.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
         let duration_ns = if are_states { 0 } else { duration_ns };
         let from_ms = first_ms;
@@ -231,8 +239,8 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<PushPerio
     for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
-        // The summed processes end their last profiles at different times, so the last period has no clear end. Choose the end so that the
-        // period shows as many processes as the previous one.
+        // The processes in the precomputed sum stop profiling at different times, so its last period has no clear end. Choose the end so
+        // that the number of processes running at once is the same as in the previous period.
         let even_ms = |before: &PushPeriod| {
             first_ms
                 + (before.represented_duration_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64)
@@ -288,14 +296,15 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<PushPer
     summaries.iter().map(period).collect()
 }
 
-/// Returns the time spans that any of the periods cover, and extends some periods to the edges of these spans. If a process was already
-/// running when a span began, its first period is extended back to that start. The same applies at the end of a span.
+/// Returns the time spans that are covered by at least one of the periods. It also lengthens the periods of processes that ran when such a
+/// span began or ended. For example, suppose that a process pushes every 15 s, and first pushes 10 s into a span. Its first period is then
+/// extended back to the start of the span.
 pub(super) fn extend_to_edges(periods: &mut [&mut PushPeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
     let span_of = |period: &PushPeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
-    // To decide which processes still ran at the end of a span, find when profiling in the span really ended, at most `range_end_ms`. The
-    // span itself can end later, because a scrape represents more time than it measured, or a long profile reaches beyond the range. That
-    // must not make the other processes look stopped.
+    // For each span, find when its last profile ended, but no later than the end of the queried range. Use that time to decide which
+    // processes still ran. The end of the span is unsuitable, because it can be much later: a 10 s profile may represent a whole minute.
+    // All other processes would then seem to have stopped early.
     let mut measured_ends = vec![i64::MIN; spans.len()];
     for period in periods.iter().filter(|period| period.represented_duration_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(period)];
@@ -306,8 +315,8 @@ pub(super) fn extend_to_edges(periods: &mut [&mut PushPeriod], range_end_ms: i64
     for period in periods.iter_mut().filter(|period| period.represented_duration_ms() > 0) {
         let at = span_of(period);
         let (from_ms, until_ms) = spans[at];
-        // Do not extend a process's only profile if the span is long. A running process would have pushed again, so the profile is a
-        // one-off upload.
+        // If the span is several push intervals long, a running process would have pushed more than once. So treat a lone profile as a
+        // one-off upload, and do not extend the time that it represents.
         let is_single = period.pushes == 1 && period.opening_ms > 0 && period.closing_ms > 0;
         if is_single && measured_ends[at] - from_ms > period.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
             continue;

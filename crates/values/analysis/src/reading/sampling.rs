@@ -5,14 +5,16 @@ use flamelake_model::coverage::GroupSumsByPushSummary;
 
 use super::{Note, ProcessPushes};
 
-/// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied. Each group has `labels` group-by values,
-/// followed by the rule's annotation with that fraction. This function removes the annotations from the groups.
+/// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
+///
+/// `labels` is the number of group-by labels in the query. The key of each group has that many values, followed by a JSON annotation with
+/// the kept fraction. This function removes the annotation from each key.
 pub(super) fn take_kept_share(groups: &mut Vec<GroupSumsByPushSummary>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
     }
-    // Merge the groups that differed only in the annotation, as happens when the sampling probability changes.
+    // Removing the annotations can leave groups with equal keys, if the sampling probability changed over time. Merge those groups.
     groups.dedup_by(|next, sums| {
         let is_same = next.group == sums.group;
         if is_same {

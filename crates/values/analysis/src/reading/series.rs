@@ -57,8 +57,8 @@ impl Readings {
     }
 
     /// The rate, average or sum of one group in each time step. `None` for a step in which the group's processes have no profiles.
-    pub fn group_series(&self, group: &[Option<String>]) -> Vec<Option<f64>> {
-        self.values_by_step(self.find_group(group))
+    pub fn group_series(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
+        self.values_by_step(self.find_group(group_by_values))
     }
 
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
@@ -66,9 +66,9 @@ impl Readings {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`sums`](Self::sums), for a group.
-    pub fn group_sums(&self, group: &[Option<String>]) -> Vec<Option<i64>> {
-        self.sums_by_step(self.find_group(group))
+    /// Like [`sums`](Self::sums), but only for the samples whose group-by labels have the values in `group_by_values`.
+    pub fn group_sums(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
+        self.sums_by_step(self.find_group(group_by_values))
     }
 
     fn find_group(&self, group: &[Option<String>]) -> &GroupTally {
@@ -106,8 +106,8 @@ impl Readings {
         for cohort in &tally.cohorts {
             process_ms.iter_mut().zip(self.process_ms_by_step(*cohort)).for_each(|(all, own)| *all += own);
         }
-        // Divide the sums of all groups by the same time, which is how much of the step the selected profiles cover. The rates of the
-        // groups then add up to the total in each step.
+        // Find how many milliseconds of each time step the selected profiles cover. Every group-by group is divided by this same time, so
+        // that the rates of the groups add up to the total rate.
         let covered_ms = self.covered_ms_by_step.get_or_init(|| {
             let mut covered_ms = vec![0.0; values.len()];
             self.spans.iter().for_each(|span| self.steps.spread(&mut covered_ms, *span, 1.0));

@@ -34,11 +34,11 @@ impl TimeSteps {
         self.step_ms
     }
 
-    /// Returns the length of a *cell*, the interval in which a query summarises the pushes of a process. A step consists of a whole number
-    /// of cells.
+    /// Returns the length of the intervals in which a query summarises the pushes of a process, in milliseconds. Each time step of the
+    /// chart consists of a whole number of these intervals.
     ///
-    /// The length is as close as possible to the default step length for the range. The totals of the range then do not depend on the step
-    /// length that a client requests.
+    /// The length is close to the step length that would be chosen automatically for the range. The total over the range therefore does not
+    /// depend on the step length that a client requests.
     pub fn summary_interval_ms(self) -> i64 {
         const TRIES_MAX: i64 = 1000;
         let parts = (self.step_ms / round_step_ms(self.range)).max(1);
@@ -52,7 +52,7 @@ impl TimeSteps {
         self.index(self.range.end().0) + 1
     }
 
-    /// The start of each step.
+    /// Returns the start of each time step, in Unix milliseconds.
     pub fn timestamps(self) -> Vec<i64> {
         (0..self.count()).map(|at| self.start_ms(at)).collect()
     }
@@ -68,7 +68,8 @@ impl TimeSteps {
         (self.range.start().0.div_euclid(self.step_ms) + at as i64).saturating_mul(self.step_ms)
     }
 
-    /// Adds `per_ms` to each step's value for every millisecond in which the step overlaps the span.
+    /// Distributes an amount over the time steps that a time span overlaps. `values` has one entry per step. Each entry grows by `per_ms`
+    /// for every millisecond of its step that is within the span.
     pub(super) fn spread(self, values: &mut [f64], (from_ms, until_ms): (i64, i64), per_ms: f64) {
         let first = self.index(from_ms);
         for (at, value) in values.iter_mut().enumerate().take(self.index(until_ms) + 1).skip(first) {

@@ -14,7 +14,8 @@ use super::{Note, ProcessPushes};
 const COMPARED_MAX: usize = 8;
 const NAMED_MAX: usize = 5;
 
-/// Identifies a profiler by the index of its profile type and the values of the labels that name it.
+/// Identifies a profiler, such as an SDK or an eBPF agent. It holds the index of the profile type in the query, and the values of the
+/// labels that name the profiler.
 type Profiler<'a> = (usize, [&'a str; LabelMeaning::Profiler.label_names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
@@ -68,8 +69,8 @@ fn are_twins(one: &ProcessPushes, other: &ProcessPushes) -> bool {
         Some(meaning.find_label_value(&one.labels)? == meaning.find_label_value(&other.labels)?)
     };
     let [pod, host, container, pid] = [Pod, Host, Container, ProcessId].map(agrees);
-    // In Kubernetes, an SDK reports the pod's name as the host, but an eBPF agent reports the node's name. So compare the hosts only if one
-    // of the two has no pod label.
+    // Compare the pod labels if both processes have one, and otherwise the host labels. Hosts are unreliable in Kubernetes, where an SDK
+    // reports the pod's name as the host but an eBPF agent reports the node's name.
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME
@@ -81,8 +82,9 @@ fn are_twins(one: &ProcessPushes, other: &ProcessPushes) -> bool {
     let mut shared = one.labels.iter().filter(|label| !describes_profiler(&label.name));
     let differs = [same_place, container, pid].contains(&Some(false))
         || shared.any(|label| other.labels.get(&label.name).is_some_and(|value| value != &*label.value));
-    // With different service names, the two must be identified as one process in another way. The pod alone is not enough, because two
-    // services can share a pod. Host and container name are not enough either, because a host can run several containers of one name.
+    // If the two profilers report different service names, require stronger evidence that they measure the same process. Either the process
+    // id must match, or both the pod and the container. A pod alone can hold two services, and a host can run several containers with the
+    // same name.
     let is_identified = same_place == Some(true) && (pid == Some(true) || pod.is_some() && container == Some(true));
     !differs && (service(one) == service(other) || is_identified) && run_together(one, other)
 }

@@ -17,8 +17,9 @@ use super::{Measure, ProcessPushes, PushPeriod, Readings};
 const WEIGHT_GROUPS_MAX: usize = 8;
 /// When a rate is computed, profiles are given one common weight if their weights differ by at most this fraction.
 const RATE_TOLERANCE: f64 = 0.02;
-/// Replaces [`RATE_TOLERANCE`] if the query selects at most [`FEW_PROCESSES`] processes. An error of this size does not affect the
-/// displayed digits. With more processes, their errors cancel out, so the wider tolerance is enough.
+/// Profiles share one weight only if their weights differ by at most this fraction, when a query selects at most [`FEW_PROCESSES`]
+/// processes. An error of this size does not affect the displayed digits. With more processes, the errors cancel out, so the wider
+/// [`RATE_TOLERANCE`] is enough.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
 /// A process's *rhythm* is how often it pushes, and how long each profile lasts. Two weights or push intervals belong to different rhythms
@@ -88,7 +89,8 @@ impl Readings {
             let id = fingerprint_process(&process.labels);
             let runs = self.split_into_runs(process);
             for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
-                // Each run's time range reaches to the start of the next run, so every push of the process falls into exactly one range.
+                // A run is a sequence of pushes with about the same weight. Extend its time range to the start of the next run, so that
+                // every push of the process falls into exactly one range.
                 let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
                 let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
                 members.push((id, (from_ms, to_ms), *run));
@@ -97,8 +99,9 @@ impl Readings {
         let weight = |run: &PushRun| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance = if is_few && !self.has_pooled_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        // Among many processes, one has always just started, and its few pushes have an unusual weight. When precomputed sums (pools) are
-        // read, such short runs get no weight group of their own if they contribute very little.
+        // In a large service, some process has always just started, and its first few pushes have an unusual weight. Each distinct weight
+        // needs a separate query. So when precomputed sums over many processes are read, add such pushes to a group with another weight,
+        // provided that they contribute very little.
         let all = || members.iter().map(|(_, _, run)| run);
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
@@ -133,8 +136,8 @@ impl Readings {
         let mut runs: Vec<PushRun> =
             process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
-        // A second pass also joins neighbouring runs with clearly different weights. It does so if one run has so few pushes that the
-        // overall error stays within `RATE_TOLERANCE`.
+        // Also join neighbouring runs of pushes whose weights clearly differ, if one of the two has very few pushes. The resulting error in
+        // the process's total must stay within `RATE_TOLERANCE`.
         let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) * run.pushes.min(next.pushes) <= error_max));
         runs

@@ -8,8 +8,8 @@ use crate::function_name::ends_with_name_segment;
 pub(super) enum Blame {
     /// The callers of the matched functions are the cause.
     Callers,
-    /// Like `Callers`. If the matched functions have no caller because they run on their own thread, the callers of the
-    /// listed functions are the cause.
+    /// The callers of the matched functions are the cause. However, matched functions that run on their own thread have no caller. In that
+    /// case, the callers of the functions in this list are the cause.
     CallersOr(&'static [&'static str]),
     /// The matched functions run inside an object's constructors. The cause is the code that creates the object, so the constructors are
     /// skipped.

@@ -47,7 +47,7 @@ impl TimeSpan {
         Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
     }
 
-    /// The last `length_ms` of the span, or all of it.
+    /// Returns the last `length_ms` milliseconds of the span. A shorter span is returned unchanged.
     #[must_use]
     pub fn keep_last_ms(self, length_ms: i64) -> Self {
         Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
@@ -68,7 +68,7 @@ impl TimeSpan {
 pub struct ProfileSelection {
     /// Selects the series of the profiles.
     pub selector: Selector,
-    /// The span in which the profiles began.
+    /// Only profiles that began within this time span are selected.
     pub span: TimeSpan,
     /// If true, only the frames of the service's own code are needed, and not those of libraries or the runtime. The stack filter `own` has
     /// the same effect.
@@ -141,7 +141,7 @@ impl ProcessUsageHistory {
 pub struct DeployedVersion {
     /// The value of the version label. It is empty for processes without the label.
     pub name: String,
-    /// The spans in which the version ran without a long pause. Ascending, and never empty.
+    /// The time spans in which the version ran without a long pause, oldest first. The list is never empty.
     pub runs: Vec<TimeSpan>,
 }
 
@@ -166,11 +166,11 @@ impl ServiceProcesses {
     }
 
     /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`USAGE_INTERVAL_MS`].
-    /// `are_states` is true for snapshot values such as memory in use.
-    pub fn from_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
+    /// `is_snapshot_type` is true for snapshot values such as memory in use.
+    pub fn from_readings(selector: Selector, readings: &Readings, is_snapshot_type: bool, version_labels: &[String]) -> Self {
         let processes = readings.processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
-            points: to_points(&process.periods, are_states),
+            points: to_points(&process.periods, is_snapshot_type),
         });
         Self::new(selector, processes.collect(), version_labels)
     }
@@ -248,7 +248,8 @@ impl ServiceProcesses {
         ProfileSelection::new(self.selector.clone(), span)
     }
 
-    /// Returns the average cost per process and the average number of processes within a span. Time in which no process ran is left out.
+    /// Returns the average resource use per process, such as CPU time per second, and the average number of running processes within
+    /// `span`. Time in which no process ran is left out of both averages.
     pub fn usage(&self, span: TimeSpan) -> FleetUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersect_with(span))).max(1) as f64;

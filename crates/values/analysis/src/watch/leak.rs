@@ -32,9 +32,9 @@ pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
 /// after [`STEEP_MIN_MS`]. It does not need a whole day of profiles, or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
-/// The evidence that an ordinary leak needs. Consider the uptimes (periods between restarts) in which the function's memory keeps rising.
-/// They must cover at least `RISING_MIN_MS` of the last day. They must also make up the fraction `RISING_PART` of the total length of all
-/// uptimes.
+/// The thresholds for reporting a leak that grows at a moderate speed. They apply to the periods between restarts in which the function's
+/// memory keeps rising. These periods must cover at least `RISING_MIN_MS` of the last day. They must also make up at least the fraction
+/// `RISING_PART` of the processes' running time.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
 /// Between two restarts, a leak must grow by at least this fraction of the process's total memory or goroutines.
@@ -63,15 +63,15 @@ pub struct LeakSite {
     total: f64,
 }
 
-/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `pushes`.
+/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `push_count`.
 ///
 /// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
 /// innermost function outside the runtime is used.
-pub fn find_leak_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
+pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
     let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
-    // Both lists have one entry per tree node. `calls` holds the node's parent and name. `best` holds the function to which the node's
-    // value is attributed, and that function's `rank`.
+    // `calls` and `best` have one entry per tree node. `calls` holds the node's parent and name. `best` holds the function that is held
+    // responsible for the node's value, with its `rank`. Application code ranks highest, and the runtime lowest.
     let mut calls = vec![(0, 0)];
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
@@ -87,9 +87,9 @@ pub fn find_leak_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
     }
     let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
     let sums = stacks.function_sums(&FunctionSelector::All);
-    let pushes = pushes.max(1) as f64;
+    let push_count = push_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
-        Some(LeakSite { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
+        Some(LeakSite { own: own.get(name)? / push_count, total: total as f64 / push_count, function: name.to_owned() })
     };
     let mut sites: Vec<LeakSite> = sums.iter().filter_map(site).collect();
     sites.sort_by(|left, right| right.own.total_cmp(&left.own));
@@ -103,7 +103,8 @@ pub struct Leak {
     pub per_hour: f64,
     /// The estimated bytes or goroutines that all leaking processes together gain between two restarts.
     pub held: f64,
-    /// Two counts of the examined processes that ran most recently: how many show the leak, and how many there are in total.
+    /// How many of the examined processes show the leak, followed by how many were examined. Only processes that were running near the end
+    /// of the leak's latest occurrence are counted.
     pub processes: [usize; 2],
     /// When the leak was first seen: the start of the first uptime (period between restarts) that shows it, in Unix milliseconds.
     pub since_ms: i64,
@@ -111,8 +112,8 @@ pub struct Leak {
     pub version: String,
     /// Whether an earlier version ran without the leak.
     pub is_new_in_version: bool,
-    /// The profiles to compare in order to see the leak. They are from the start and from the end of a recent, long period between restarts
-    /// that shows it.
+    /// Two sets of profiles whose difference shows the leak. The first was taken soon after a process started, and the second shortly
+    /// before its next restart or the end of its profiles.
     pub ends: [ProfileSelection; 2],
     /// The restarts of the processes that were examined.
     pub restarts: Vec<Restart>,
@@ -120,8 +121,8 @@ pub struct Leak {
 
 impl Leak {
     /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
-    pub fn describe(&self, subject: MeasuredResource, function: &str) -> String {
-        let amount = match subject {
+    pub fn describe(&self, resource: MeasuredResource, function: &str) -> String {
+        let amount = match resource {
             MeasuredResource::Goroutines => {
                 format!("{} more goroutines", format_rate_or_amount(self.per_hour.max(1.0), "count"))
             }
@@ -160,7 +161,7 @@ pub enum DetectableLeaks {
     TooEarly(i64),
     /// Only very fast ("steep") leaks can be detected, because the service has less than 14 hours of profiles.
     Steep,
-    /// All leaks that the rule can detect.
+    /// Both slow and fast leaks can be detected, because the service has at least 14 hours of profiles.
     All,
 }
 
@@ -176,8 +177,9 @@ pub struct LeakCheckPlan {
     pub window: TimeSpan,
     /// The labels that distinguish the processes.
     pub process_labels: Vec<String>,
-    /// The profiles to read first, in order to find the functions that may leak. Each entry is for one long uptime (period between
-    /// restarts). It selects the profiles at the start, middle and end of that uptime, each with their number of pushes.
+    /// The profiles to read first, in order to find the functions that may leak. Each entry belongs to one long period in which a process
+    /// ran without a restart. It has three selections, for the start, the middle and the end of that period. Each selection comes with its
+    /// number of pushes.
     pub probes: Vec<[(ProfileSelection, u64); 3]>,
     /// The profiles of each examined process. For each function that may leak, the caller must read its usage over time from these
     /// profiles.
@@ -186,13 +188,13 @@ pub struct LeakCheckPlan {
 
 impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
-    pub fn new(fleet: &ServiceProcesses, subject: MeasuredResource) -> Result<Self, DetectableLeaks> {
-        let window = fleet.span().ok_or(DetectableLeaks::ShortLives)?.keep_last_ms(LEAK_WINDOW_MS);
+    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, DetectableLeaks> {
+        let window = service.span().ok_or(DetectableLeaks::ShortLives)?.keep_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
             return Err(DetectableLeaks::TooEarly(window.from_ms + STEEP_MIN_MS));
         }
-        let process_labels = fleet.distinguishing_label_names();
-        let mut fleet = fleet.clone();
+        let process_labels = service.distinguishing_label_names();
+        let mut fleet = service.clone();
         fleet
             .processes
             .iter_mut()
@@ -207,7 +209,7 @@ impl LeakCheckPlan {
         fleet.processes = (1..=count).map(|at| fleet.processes[at * all / count - 1].clone()).collect();
         let part = |process| ProfileSelection::new(fleet.select(process, &process_labels), window);
         let processes = fleet.processes.iter().map(part).collect();
-        let mut plan = Self { subject, fleet, usage, window, process_labels, probes: Vec::new(), processes };
+        let mut plan = Self { subject: resource, fleet, usage, window, process_labels, probes: Vec::new(), processes };
         let mut uptimes = plan.cut(|_, point| point.value);
         uptimes.retain(Uptime::is_long);
         // Prefer the most recent uptimes (periods between restarts), because only they can show a leak from a new release. Among those,
@@ -253,10 +255,10 @@ impl LeakCheckPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime (a
-    /// period between restarts). `probes` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
-    pub fn choose_possibly_leaking_functions(&self, probes: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
+    /// period between restarts). `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
+    pub fn choose_possibly_leaking_functions(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
-        for [early, middle, late] in probes {
+        for [early, middle, late] in sites_at_start_middle_end {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
             let [early, middle] = [early, middle].map(|sites| {
                 sites.iter().map(|site| (&*site.function, [site.own, site.total])).collect::<HashMap<_, _>>()
@@ -265,8 +267,8 @@ impl LeakCheckPlan {
                 let [first, second] =
                     [&early, &middle].map(|sites| sites.get(&*site.function).copied().unwrap_or_default());
                 let growth = site.own - first[0];
-                // The next step reads the function's usage including its callees. So require that at least half of that growth is
-                // attributed to the function itself, or a leaking callee would be blamed on it.
+                // The later leak test measures the function including its callees, so it could blame the function for a callee's leak. To
+                // prevent that, require that the function itself causes at least half of the growth that includes its callees.
                 let is_own = growth * 2.0 >= site.total - first[1];
                 if growth >= least && is_own && (second[0] - first[0]).min(site.own - second[0]) >= growth / 20.0 {
                     *growths.entry(&site.function).or_default() += growth;
@@ -282,19 +284,21 @@ impl LeakCheckPlan {
         self.subject.rise_min().max(LEVEL_PART * level)
     }
 
-    /// Decides whether one function leaks. `sums` has one map for each entry of `processes`, with the function's sum in each ten-minute
-    /// interval. The key is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
-    pub fn check_function_for_leak(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
+    /// Decides whether one function leaks. `interval_sums_by_process` has one map for each examined process, in the order of the field `processes`. A map holds
+    /// the function's bytes or goroutines, added up over the pushes in each ten-minute interval. Its key is the interval's start in Unix
+    /// milliseconds, divided by [`USAGE_INTERVAL_MS`].
+    pub fn check_function_for_leak(&self, interval_sums_by_process: &[BTreeMap<i64, f64>]) -> LeakVerdict {
         let level = |at: usize, point: &ProcessUsagePoint| {
-            sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
+            interval_sums_by_process.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
         let mut uptimes = self.cut(level);
         let processes = &self.fleet.processes;
         let name = |uptime: &Uptime| name_of(&processes[uptime.process], &self.process_labels);
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
         let restarts = restarts.map(|uptime| Restart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
-        // A restart is inferred from a drop in usage. If the usage drops twice within a short time, that is evidence against a leak, so
-        // keep the short uptime between the drops. Discard other short uptimes, which only mean that the profiles start or end there.
+        // Discard periods between restarts that are too short to examine, if they are only cut off by the start or end of the profiles.
+        // Keep a short period that lies between two drops in usage, which count as restarts. Usage that drops twice in a short time is
+        // evidence against a leak.
         uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);

@@ -50,18 +50,18 @@ pub struct Outlier {
     /// The two sets of profiles that were compared: first those of the peers, then those of the process. Both cover the last hour of
     /// `span`.
     pub sides: [ProfileSelection; 2],
-    /// The expected and the actual CPU use of the process in the last hour of `span`, in nanoseconds per second. The expected use is what a
-    /// peer would have needed for the same requests.
+    /// The expected CPU use of the process, followed by its actual CPU use. Both are in nanoseconds per second, over the last hour of
+    /// `span`. The expected use is what the other processes of the same version would have needed for the same requests.
     pub rates: [f64; 2],
 }
 
 /// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
 /// period in which that happened.
-pub fn find_outliers(fleet: &ServiceProcesses, stacks: StackReader<'_>) -> Vec<Outlier> {
+pub fn find_outliers(processes: &ServiceProcesses, read_stacks: StackReader<'_>) -> Vec<Outlier> {
     let split = |(_, own): (String, ServiceProcesses)| {
         own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
     };
-    let groups: Vec<ServiceProcesses> = fleet.split_by_environment().into_iter().flat_map(split).collect();
+    let groups: Vec<ServiceProcesses> = processes.split_by_environment().into_iter().flat_map(split).collect();
     let mut outliers: Vec<Outlier> = Vec::new();
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
@@ -78,7 +78,7 @@ pub fn find_outliers(fleet: &ServiceProcesses, stacks: StackReader<'_>) -> Vec<O
             }
             match (
                 known,
-                try_process(group, process, if factor > 0.0 { span } else { span.keep_last_ms(HOUR_MS) }, stacks),
+                try_process(group, process, if factor > 0.0 { span } else { span.keep_last_ms(HOUR_MS) }, read_stacks),
             ) {
                 (Some(at), Some(newer)) => outliers[at] = Outlier { span: outliers[at].span.join(newer.span), ..newer },
                 (_, found) => outliers.extend(found),
@@ -119,8 +119,8 @@ fn try_process(
 ) -> Option<Outlier> {
     let labels = group.distinguishing_label_names();
     let hour = span.keep_last_ms(HOUR_MS);
-    // The peers must be selected with a single `!=` matcher, because a selector cannot exclude a combination of labels. Use the label for
-    // which that matcher keeps the most other processes.
+    // Build a selector for the other processes, with which this one is compared. A selector cannot exclude a combination of labels, so it
+    // must use a single `!=` matcher. Choose the label for which that matcher keeps the most other processes.
     let others = |name: &str| -> Vec<&ProcessUsageHistory> {
         group.processes.iter().filter(|other| other.labels.get(name) != process.labels.get(name)).collect()
     };
@@ -135,8 +135,8 @@ fn try_process(
     let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
-        // The peers receive the same mix of requests at the same time as the process. So no history is needed to distinguish kinds of
-        // request, and the peers' costs serve as its only entry.
+        // The test normally needs earlier profiles, to tell a change in the mix of requests from slower code. Here, the other processes
+        // receive the same mix of requests at the same time. So their costs are the only entry in the history.
         let history = CostHistory::from_runs([vec![(&columns[0], 0)]]);
         let to_side = |side: usize| {
             let part = &sides[side];

@@ -18,7 +18,8 @@ use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
 use crate::judge::subject::MeasuredResource;
 use crate::percent::format_percent;
 
-/// The size of a drift (a slow growth in cost without a single start) is measured over this much time at the drift's end.
+/// A drift is a slow, gradual growth in cost. To measure its size, the costs are averaged over this much time, both before the drift and at
+/// its end.
 pub(super) const DRIFT_SIDE_MS: i64 = 3 * SIDE_MS;
 /// A release that accounts for less than this fraction of the service's cost is treated as a canary or a staging deployment.
 const CANARY_PART: f64 = 0.25;
@@ -45,7 +46,8 @@ pub enum RegressionCause {
 pub struct RegressionOnset {
     /// The event that coincides with the start of the regression.
     pub cause: RegressionCause,
-    /// The versions that were released just before or after the blamed version, and that may have caused the regression instead.
+    /// Other versions that may have caused the regression. They were released just before or just after the version that is reported as the
+    /// cause.
     pub other_versions: Vec<String>,
     /// The relative size of the regression: the additional cost, divided by the mean of the costs before and after. For example, a doubling
     /// gives 2/3. It is 0 in findings that older Flamelake versions stored.
@@ -53,8 +55,8 @@ pub struct RegressionOnset {
     /// The cost per request before the regression, keyed by environment name, in the unit of the profile type. It has only the environments
     /// in which the regression was detected from request counts.
     pub per_request: BTreeMap<String, f64>,
-    /// The function whose growth is measured, if it differs from the function that is named as the cause; otherwise empty. It is a library
-    /// function, or a caller of the named function.
+    /// The function whose growth in cost is measured, if that is not the function reported as the cause. It is then a library function, or
+    /// a caller of the reported function. Empty if the reported function itself is measured.
     pub measured_function: String,
     /// The likely cause of the growth.
     pub explanation: Explanation,
@@ -102,19 +104,19 @@ impl Regression {
         self.courses.iter().any(|course| course.is_open)
     }
 
-    /// Returns the size of the regression, and a sentence that describes it. `total` is the cost of the whole service. Both costs are in
+    /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service. Both costs are in
     /// the profile type's unit per second.
-    pub fn describe(&self, subject: MeasuredResource, total: f64) -> (CostGrowth, String) {
+    pub fn describe(&self, resource: MeasuredResource, service_cost_per_second: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
-        let part = courses().map(|course| course.affected).sum::<f64>() / total;
+        let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
         let is_projected =
             self.is_open() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
-        let amount = format!("{} for all pods", format_rate(subject, growth.additional_cost()));
+        let amount = format!("{} for all pods", format_rate(resource, growth.additional_cost()));
         let detail = match self.onset.measured_function.is_empty() {
-            true => growth.describe(subject, &amount),
+            true => growth.describe(resource, &amount),
             false => describe_indirect_growth(&amount),
         };
         let mut text = match &*self.function {
@@ -137,8 +139,11 @@ impl Regression {
         (growth, text + &self.onset.explanation.describe(&self.function, str::to_owned))
     }
 
-    /// Tracks the regression in one environment, by measuring it in each time slice since `since_ms`. `baseline` holds this environment's
-    /// slices from before the regression. If it is `None`, the profiles before the regression's start are read instead.
+    /// Finds out how long the regression lasted in one environment, and what it cost there. To do so, it measures each short period (time
+    /// slice) of profiles since `since_ms`.
+    ///
+    /// `baseline` holds the environment's slices from before the regression, for comparison. If it is `None`, the profiles before the
+    /// regression's start are queried instead.
     pub(super) fn follow(
         &self,
         timeline: &Timeline<'_>,
@@ -206,8 +211,9 @@ impl Regression {
         Some(RegressionInEnvironment { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
     }
 
-    /// Returns the function's actual and expected cost in each time slice of `later`, counted in samples. An entry is `None` if the
-    /// expected cost cannot be estimated for enough of the function's call paths.
+    /// Returns the regressed function's actual and expected cost, counted in samples, for each time slice in `later`. The expected cost is
+    /// estimated separately for each call path of the function. An entry is `None` if the paths with an estimate make up less than a third
+    /// of the function's cost.
     fn measure(
         &self,
         timeline: &Timeline<'_>,

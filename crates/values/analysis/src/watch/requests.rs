@@ -31,8 +31,10 @@ pub struct RequestRateSeries {
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
 impl Requests {
-    /// Pairs the cost of an environment with its request rates. A request series is used only if more than 90 % of the cost of the
-    /// processes that it applies to is in this environment. The result is empty if no series qualifies.
+    /// Pairs the resource use of one environment, such as a namespace, with its request rates.
+    ///
+    /// A series of request rates may count the requests of several environments. It is used only if this environment has more than 90 % of
+    /// the resource use of the processes that serve those requests. The result is empty if no series qualifies.
     pub(super) fn new(all: &[RequestRateSeries], environment: &ServiceProcesses, service: &ServiceProcesses) -> Self {
         let cost = |fleet: &ServiceProcesses, series: &RequestRateSeries| -> f64 {
             // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses

@@ -53,13 +53,13 @@ pub struct Rollout {
     pub environment: String,
     /// When the version's first profile was taken in this environment.
     pub since_ms: i64,
-    /// The previous version, followed by the two sets of profiles that were compared: those of the previous version and those of this one.
-    /// `None` if no comparison took place.
+    /// What this version was compared with, or `None` if no comparison took place. The string is the name of the previous version. The
+    /// array selects the profiles of the previous version, and then those of this version.
     pub compared: Option<(String, [ProfileSelection; 2])>,
     /// The result of the check.
     pub outcome: RolloutOutcome,
-    /// A caveat about the result, in one sentence. It names a kind of request whose total cost grew, which may mean either more requests or
-    /// slower code. Empty if no kind grew, or if request counts are available.
+    /// A one-sentence warning that the code for one kind of request became more expensive in total. The cause may be more requests or
+    /// slower code. Empty if nothing like that was found, or if request counts are available to decide between the two.
     pub doubt: String,
 }
 
@@ -72,10 +72,10 @@ pub struct RegressionSearch {
     pub span: TimeSpan,
     /// The releases to check, as pairs of a version and an environment name.
     pub due: Vec<(String, String)>,
-    /// Whether a running release stays pending until it has a full hour of profiles. If false, half an hour is enough
-    /// for a pass.
+    /// If true, the check of a release that is still running waits for a full hour of profiles before the release can pass. If false, half
+    /// an hour is enough.
     pub may_wait: bool,
-    /// The requests of the service, if they are counted.
+    /// The service's request rates over time. Empty if no request counts are available.
     pub requests: Vec<RequestRateSeries>,
     /// Both input and output. Before the search, it holds the regressions that are already known. The search appends new ones, and records
     /// for every regression how it has developed in each environment.
@@ -87,11 +87,11 @@ pub struct RegressionSearch {
 impl RegressionSearch {
     /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
     /// time, so that only that environment's stacks are in memory.
-    pub fn run(&mut self, service: &ServiceProcesses, stacks: StackReader<'_>) {
+    pub fn run(&mut self, service: &ServiceProcesses, read_stacks: StackReader<'_>) {
         for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
-            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, stacks));
+            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, read_stacks));
             let Some(timeline) = &read.flatten() else { continue };
             let requests = Requests::new(&self.requests, &timeline.fleet, service);
             let courses =
@@ -165,15 +165,16 @@ impl<'a> Scan<'a> {
         let since_ms = rollout.since_ms;
         let after = self.choose_candidate(stage);
         let previous = timeline.find_predecessor(stage).ok_or(NoVerdictReason::NoPredecessor)?;
-        // A release that has too few profiles to pass can still fail, if it has run for a few minutes. Such an early check uses higher
-        // thresholds.
+        // A release can fail the regression check after a few minutes, even though it has too few profiles to pass yet. Such an early check
+        // reports only larger regressions.
         let span = span_of(&after);
         let obstacle = self.find_obstacle(stage, &after);
         if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIOD_COUNT || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
-        // If the old version keeps running beside a canary, it serves the same mix of requests at the same time, which makes it the best
-        // baseline. Require a quarter of its earlier processes, so that a few pods left over from a rollout do not count.
+        // Check whether the old version keeps running beside the new one, as in a canary deployment. Both then serve the same mix of
+        // requests, so the old version's current profiles are the best baseline. Require at least a quarter of the old version's earlier
+        // process count, so that a few leftover pods do not qualify.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
         let is_beside = old.span().until_ms + USAGE_INTERVAL_MS / 2 >= span.until_ms
@@ -280,9 +281,10 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// Decides whether a detected growth is due to the release under test. The time before and the time after the release can each include
-    /// several short-lived versions. The tested release itself must show at least half of the growth. The result also lists neighbouring
-    /// releases that may have caused it instead.
+    /// Decides whether the release under test caused a detected growth in cost, and returns the regression if so.
+    ///
+    /// The compared periods, before and after the release, can each include several short-lived versions. So the released version itself
+    /// must show at least half of the growth. The result also lists the versions just before or after it that may be the cause instead.
     fn blame_release(
         &self,
         contrast: &Contrast<'_>,
@@ -326,8 +328,9 @@ impl<'a> Scan<'a> {
                 }
                 continue;
             };
-            // Repeat the test with a history that includes the time after the change. After a code change, the function's cost again rises
-            // and falls with its controls (other code that serves the same requests). After a change in traffic, it does not.
+            // Check that slower code caused the growth, and not a change in traffic. To do so, repeat the test, and let it also learn from
+            // the profiles after the change. If the code became slower, the function's cost still rises and falls with other code that
+            // serves the same requests. If the traffic changed, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms =
                 (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_HISTORY_MS / 2);

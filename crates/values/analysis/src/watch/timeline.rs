@@ -15,15 +15,16 @@ use crate::judge::subject::MeasuredResource;
 /// The preferred length of each of the two periods that are compared: the baseline, and the time after a change. A release must run for at
 /// least half of this time to pass.
 pub(super) const SIDE_MS: i64 = HOUR_MS;
-/// The number of time slices into which a day of profiles is divided. A comparison also learns the normal variation from about this many
-/// earlier slices. A timeline has at most about four times as many slices.
+/// The number of time slices into which a day of profiles is divided, so that each slice lasts half an hour. A statistical test also uses
+/// about this many earlier slices to learn how much costs normally vary. For long time ranges, the slices are made longer, so that there
+/// are at most about four times this many.
 const SLICES: usize = 48;
 /// Maximum number of stages (periods in which one version ran) in a timeline. Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
 /// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
-/// How much measurement error each newly started process adds, expressed as process running time. A process behaves differently while it
-/// warms up, which distorts the costs of its functions.
+/// A newly started process behaves differently while it warms up, which distorts the costs of its functions. Each start is assumed to
+/// distort as many samples as one process produces in this time.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
 /// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
@@ -72,9 +73,10 @@ impl Stage {
         self.span().until_ms
     }
 
-    /// Divides the stage's time after the warm-up into slices of about `slice_ms`. The first hour gets at least [`PERIOD_COUNT`] slices,
-    /// because the statistical test needs that many periods. A short stage that is not the newest needs only one slice, because it is
-    /// tested together with the following stage.
+    /// Divides the time in which this version ran, after its warm-up, into slices of about `slice_ms`.
+    ///
+    /// The first hour gets at least [`PERIOD_COUNT`] slices, because the statistical test needs that many. One slice is enough for a
+    /// version that was soon replaced, because it is tested together with its successor.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -183,9 +185,10 @@ impl<'a> Timeline<'a> {
         })
     }
 
-    /// Collects the newest time slices up to `until_ms`, from which a test learns how much costs normally vary. The slices are split into
-    /// separate runs at each change of version, and at the known regressions in `cuts_ms`. Only slices within one run are compared with
-    /// each other.
+    /// Collects the newest time slices up to `until_ms`. A statistical test learns from them how much costs normally vary.
+    ///
+    /// Only slices that ran the same code may be compared with each other. So the slices are split into separate sequences wherever the
+    /// version changes. They are also split at the times in `cuts_ms`, at which known regressions began.
     pub(super) fn history(&self, until_ms: i64, cuts_ms: &[i64]) -> CostHistory<'_> {
         let is_whole =
             |slice: &&Slice| slice.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| slice.span.contains(*cut));
@@ -193,8 +196,8 @@ impl<'a> Timeline<'a> {
         let code = |slice: &Slice| (slice.stage, cuts_ms.iter().filter(|cut| **cut < slice.span.from_ms).count());
         let mut freedom = 0;
         CostHistory::from_runs(slices.chunk_by(|left, right| code(left) == code(right)).rev().map_while(|run| {
-            // Variation is measured between the slices of one run, so a run of n slices adds n − 1 degrees of freedom. Stop once there are
-            // `SLICES` of them.
+            // `run` is a sequence of slices with the same code. Variation is measured only within such a sequence, so n slices give n − 1
+            // independent differences (degrees of freedom). Stop once `SLICES` differences have been collected.
             let count = (freedom < SLICES).then(|| run.len().min(SLICES - freedom + 1))?;
             freedom += count - 1;
             Some(run.iter().rev().take(count).map(|slice| (&slice.column, slice.process_ms)).collect())

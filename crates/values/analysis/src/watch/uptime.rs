@@ -40,8 +40,8 @@ pub(super) struct Uptime {
     pub(super) restarts: [bool; 2],
     /// The lower quartile of the usage in each of the [`PARTS`] equal parts of the uptime. Empty if the uptime is too short.
     floors: Vec<f64>,
-    /// The factor that extrapolates the rise between the first and the last of `floors` to the whole uptime. It is above 1, because each
-    /// floor represents the middle of its part.
+    /// The factor that extrapolates the measured rise in usage to the whole time between two restarts. It is above 1, because `floors`
+    /// measures only from the middle of the first part of that time to the middle of the last.
     stretch: f64,
     /// The median absolute change in usage between consecutive ten-minute intervals.
     jitter: f64,
@@ -55,8 +55,9 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
     let mut lowest = f64::INFINITY;
     for at in 0..levels.len() {
         let value = |at: usize| levels[at.min(levels.len() - 1)].1;
-        // Find the usage before a possible restart at `at`. Skip the previous point, which can mix profiles from before and after the
-        // restart. Take the lower of the two points before that, so that the end of a single spike does not look like a restart.
+        // Find the usage before a possible restart at index `at`. Skip the point at `at - 1`, which can mix profiles from before and after
+        // the restart. Use the lower of the points at `at - 2` and `at - 3`, so that the end of a single spike does not look like a
+        // restart.
         let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
         let lost = high - value(at);
         let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);

@@ -38,7 +38,8 @@ impl WeightedTree {
         frames.list(function, frames.calls(function), step, limits, total)
     }
 
-    /// Lists a function and its callees in preorder, costliest first. Without a function, it lists the whole tree as it is.
+    /// Lists a function and its callees in preorder, costliest first. If `function` is `None`, the whole call tree is listed, and recursive
+    /// calls are not merged.
     pub fn callees(&self, function: Option<&str>, limits: CallListLimits, total: &Reading) -> Vec<CallRow> {
         let frames = Frames::new(self, function);
         let mut first_child = vec![ROOT_NODE; frames.names.len()];
@@ -64,7 +65,8 @@ impl WeightedTree {
 struct Path {
     /// The tree node of the frame that the traversal has reached.
     at: u32,
-    /// The tree node whose costs this path contributes. For callers, it stays at the requested function while `at` moves towards the root.
+    /// The tree node whose costs are added to the listed row. When callees are listed, it equals `at`. When callers are listed, it stays at
+    /// the requested function while `at` moves towards the root.
     source: u32,
 }
 
@@ -114,8 +116,8 @@ struct Frames<'a> {
     tree: &'a WeightedTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
-    /// The self cost and total cost of each node. The total leaves out stacks that call the requested function again closer to the leaf,
-    /// because those count for that inner call.
+    /// The self cost and total cost of each node. A stack that calls the requested function several times counts only for its innermost
+    /// call. So a node's total leaves out the stacks that call that function again further down.
     costs: Vec<ExactCosts>,
 }
 
@@ -153,8 +155,8 @@ impl<'a> Frames<'a> {
         Candidate { name, parent, costs, paths }
     }
 
-    /// Lists the rows that are reachable from `starts`, costliest first. `step` appends the paths that lead one frame
-    /// further away from the function.
+    /// Lists the rows of callers or callees of the function `name`, costliest first. `starts` holds the places in the tree where the
+    /// function is called. The callback `step` moves one frame further from such a place, and appends the callers or callees that it finds.
     fn list(
         &self,
         name: &str,

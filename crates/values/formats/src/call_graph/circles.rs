@@ -27,16 +27,16 @@ impl CallGraph {
         closing.retain(|call| call.caller != call.callee);
         let mut incoming = self.outside.clone();
         self.calls.iter().for_each(|call| incoming[call.callee] += call.weight);
-        // Limit each cycle-closing call to what its caller can have spent on callees. Some profilers count the cost of recursive calls
-        // again at each level, which makes it too large.
+        // `closing` holds the calls that complete a cycle. Their cost can be too high, because some profilers count recursive calls again
+        // at each level. So cap each at its caller's total cost minus the caller's self cost.
         closing
             .iter_mut()
             .for_each(|call| call.weight = call.weight.min(incoming[call.caller] - self.own[call.caller] as f64));
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
-        // Process the innermost cycle-closing call first. Only callees that are ranked after its caller can be moved to the copies, so this
-        // call has the fewest to choose from.
+        // Process the cycles whose closing call is deepest in the graph first. A copied function can take over only calls to functions that
+        // come after the closing call's caller in `ranks`. The deepest cycle has the fewest such calls, so it chooses first.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
         let mut originals = Vec::from_iter(0..order.len());
         let mut added = Vec::new();
@@ -78,8 +78,10 @@ impl CallGraph {
         there * share
     }
 
-    /// Returns each function's position in an order in which callers come before their callees. Functions from which one of the
-    /// cycle-closing calls in `closing` can be reached come as early as possible, the most expensive first.
+    /// Sorts the functions so that callers come before their callees, and returns each function's position in that order.
+    ///
+    /// `closing` holds the calls that complete a cycle. Functions that lead to such a call are placed as early as possible, the most
+    /// expensive first.
     fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
         let mut leads_back = vec![false; order.len()];
         let mut waiting = vec![0_usize; order.len()];

@@ -34,8 +34,8 @@ pub(super) struct Costs<'a> {
     pub(super) calls: Vec<(usize, usize, Vec<i64>)>,
 }
 
-/// The namespace of a compressed name such as `(7)`. Objects, files and functions are numbered
-/// separately.
+/// The kind of name that a numeric abbreviation such as `(7)` stands for. A callgrind file numbers its binaries (objects), source files and
+/// functions separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Names {
     Objects,
@@ -149,7 +149,7 @@ impl<'a> Parser<'a> {
                     let column = events.iter().position(|event| event.name == name).unwrap_or(events.len());
                     if column.max(self.columns.len()) == EVENTS_MAX {
                         return Err(format!(
-                            "it has more than {EVENTS_MAX} events (measured quantities), which is the limit: record fewer events"
+                            "the file declares more than the limit of {EVENTS_MAX} event types: record fewer event types"
                         ));
                     }
                     if column == events.len() {
@@ -183,12 +183,13 @@ impl<'a> Parser<'a> {
             "cfi" | "cfl" => self.callee_file = Some(self.name(Names::Files, value)?),
             "cfn" => self.callee_name = Some(self.name(Names::Functions, value)?),
             "calls" | "rcalls" => {
-                let name = self.callee_name.ok_or("a call has no `cfn=` line before it")?;
+                let name = self.callee_name.ok_or("a `calls=` line is not preceded by a `cfn=` line that names the called function")?;
                 let object = self.callee_object.take().unwrap_or(self.object);
                 let file = self.callee_file.take().unwrap_or(self.inlined_file);
                 self.owner = Owner::Call(self.function([object, file, name]));
             }
-            // Jumps have no costs, but they can introduce a compressed name.
+            // Lines that describe jumps have no costs. They must still be parsed, because they can define an abbreviation such as `(7)`
+            // that later lines use.
             "jfi" => _ = self.name(Names::Files, value)?,
             "jfn" => _ = self.name(Names::Functions, value)?,
             _ => {}
@@ -246,7 +247,7 @@ impl<'a> Parser<'a> {
             None => Ok(self.intern(value)),
             Some((id, "")) => match self.compressed.get(&(names, id)) {
                 Some(text) => Ok(*text),
-                None if names == Names::Functions => Err(format!("the name ({id}) is used before it is defined")),
+                None if names == Names::Functions => Err(format!("the function id ({id}) is used before a line defines its name")),
                 None => Ok(0),
             },
             Some((id, name)) => {

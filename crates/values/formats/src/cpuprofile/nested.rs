@@ -43,7 +43,7 @@ pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     if flat.nodes.is_empty() {
         return Ok(None);
     }
-    let rest = flat.file.trim_start().strip_prefix('{').ok_or("it is not a JSON object")?;
+    let rest = flat.file.trim_start().strip_prefix('{').ok_or("the top level of the file is not a JSON object")?;
     Ok(Some(format!(r#"{{"nodes":[{}],{rest}"#, flat.nodes.join(","))))
 }
 

@@ -8,12 +8,12 @@
 
 use super::{INTERVAL_US, Number};
 
-/// Computes sample durations from the deltas between samples. A delta may be negative, because V8
-/// writes some samples late.
+/// Computes the duration of each sample from the time differences between consecutive samples. A difference may be negative, because V8
+/// writes some samples out of order.
 pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     if deltas.len() < samples {
         return Err(format!(
-            "it has {samples} samples and only {} time deltas, but each sample needs an entry in `timeDeltas`",
+            "the profile has {samples} samples and only {} time deltas, but each sample needs an entry in `timeDeltas`",
             deltas.len()
         ));
     }
@@ -34,7 +34,7 @@ pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, 
 pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
     if moments.len() < samples {
         return Err(format!(
-            "it has {samples} samples and only {} timestamps, but each sample needs an entry in `timestamps`",
+            "the profile has {samples} samples and only {} timestamps, but each sample needs an entry in `timestamps`",
             moments.len()
         ));
     }

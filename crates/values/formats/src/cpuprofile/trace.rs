@@ -163,7 +163,7 @@ impl<'a> Trace<'a> {
         let key = (thread.0, raw(if name == "CpuProfile" { event.ts } else { event.id }));
         if self.profiles.len() >= PROFILES_MAX && !self.profiles.contains_key(&key) {
             return Err(format!(
-                "it has more than {PROFILES_MAX} profiles, which is the limit for one trace: record a shorter trace"
+                "the trace contains more than the limit of {PROFILES_MAX} CPU profiles: record a shorter trace"
             ));
         }
         let profile = self.profiles.entry(key).or_insert_with(|| Profile { thread, parts: Vec::new() });

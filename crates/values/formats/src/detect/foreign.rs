@@ -81,7 +81,7 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
     if begins(&["<svg", "<?xml", "<!doctype"]) {
         return Some(foreign("an XML file, perhaps a drawn flame graph", ITS_PROFILE));
     }
-    // Go's heap profiles have the same prefix, but the caller has already checked for those.
+    // Go's heap profiles also begin with `heap profile:`, but the caller has already ruled them out. So this file comes from gperftools.
     if begins(&["heap profile:"]) {
         return Some(foreign("a heap profile of gperftools", "convert it with `pprof -proto`"));
     }

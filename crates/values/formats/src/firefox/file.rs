@@ -139,8 +139,8 @@ pub(super) struct FrameTable {
     pub(super) line: Column,
     pub(super) lib: Column,
     pub(super) native_symbol: Column,
-    /// Flags for each row, which only newer files have. In those files, optional columns such as `native_symbol` no longer use a special
-    /// value for "missing". So `native_symbol` is ignored if this column is present.
+    /// Flags for each stack frame, which only newer files have. Those files no longer mark a missing entry in `native_symbol` with a
+    /// special value. The decoder therefore ignores `native_symbol` if this column is present.
     pub(super) flags: Column,
 }
 
@@ -189,8 +189,9 @@ impl Samples<'_> {
         let times = Vec::from_iter(self.times());
         let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // Depending on the profiler, a sample's weight covers the time before or after its timestamp. So the time from the first to the
-        // last sample includes the weight of only one of these two. Use the smaller weight.
+        // A sample's weight is the number of sampling intervals that it represents. Depending on the profiler, they lie before or after its
+        // timestamp. So either the first or the last sample's intervals fall outside the measured time. Count only the smaller of these two
+        // weights.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
         let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
         // The mean gap is too long if the profiler omitted idle time, so use the median in that

@@ -72,8 +72,8 @@ fn function(line: &str) -> Option<&str> {
 /// Whether the text contains a goroutine header that is followed by a stack frame.
 pub(super) fn is_recognised(text: &str) -> bool {
     let start = &text[..text.floor_char_boundary(INSPECTED_BYTES)];
-    // This runs for every text push, so first rule out most of them with a search that is faster
-    // than splitting lines.
+    // This check runs for every pushed text, and most texts are not goroutine dumps. Rule them out with a substring search, which is faster
+    // than splitting the text into lines.
     if memchr::memmem::find(start.as_bytes(), b"goroutine ").is_none() {
         return false;
     }

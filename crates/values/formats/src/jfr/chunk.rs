@@ -49,7 +49,8 @@ impl<'a> RawChunk<'a> {
         Ok(Some(Self { bytes, header }))
     }
 
-    /// Whether the bytes match the chunk magic, as far as they go.
+    /// Whether `rest` begins with the magic bytes of a JFR chunk. If `rest` is shorter than the magic bytes, only the available bytes are
+    /// compared.
     pub(crate) fn starts(rest: &[u8]) -> bool {
         rest.iter().zip(MAGIC).all(|(byte, magic)| byte == magic)
     }

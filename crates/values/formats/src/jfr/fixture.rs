@@ -171,7 +171,8 @@ impl Chunk {
         FIRST_EVENT + at as i64
     }
 
-    /// Writes a value. Returns its class, whether it is in a pool, and its unit.
+    /// Appends the JFR encoding of a field value to `out`. Returns the id of the value's class, whether the value refers to a constant
+    /// pool, and its time unit if it has one.
     fn value<'a>(&mut self, value: Value<'a>, out: &mut Vec<u8>) -> (i64, bool, Option<&'a str>) {
         match value {
             Value::Long(number) => {

@@ -1,4 +1,4 @@
-//! Names the frames of a recording, so that the same code has the same name in every recording.
+//! Builds the function names for the stack frames of a JFR recording, so that the same code has the same name in every recording.
 
 use flamelake_model::java_name::{self, ALLOCATED_CLASS_PREFIX};
 

@@ -10,14 +10,15 @@ use crate::FormatError;
 /// limit is expected to be higher.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// The attributes that distinguish samples with the same stack trace. They are the ids from which a sample's labels are derived, such as
-/// span and thread, and the class of an allocated object.
+/// The attributes that distinguish JFR samples with the same stack trace. Most are ids from which the sample's labels are derived, such as
+/// the ids of its span and its thread. An allocation sample also has the class of the allocated object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Context {
     pub(crate) id: i64,
     pub(crate) span: i64,
     pub(crate) span_name: i64,
-    /// The span id and the local root span id from Datadog's tracer.
+    /// Two ids from Datadog's tracer: that of the current span, and that of the trace's outermost span in this process (the local root
+    /// span).
     pub(crate) datadog_spans: [i64; 2],
     /// The thread's id in the constant pool.
     pub(crate) thread: i64,
@@ -40,7 +41,7 @@ impl LabelsSnapshot {
         })
     }
 
-    /// The labels of a sample with this context.
+    /// Returns the labels for a JFR sample, by resolving the ids in `context`, such as those of its label set and its span.
     pub(crate) fn labels_for(&self, context: Context) -> Vec<(String, String)> {
         let text = |at: &i64| self.strings.get(at).cloned().unwrap_or_default();
         let pairs = self.contexts.get(&context.id).map_or(&[][..], Vec::as_slice);

@@ -8,7 +8,8 @@ use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::Reader;
 use crate::jfr::tally::EventCategory;
 
-/// Whether events of a class have fields for a context id, which refers to a set of labels, and for a tracing span.
+/// Whether the JFR events of one class identify the request that was being served. Such events have a context id, which refers to a set of
+/// labels, and the id of a tracing span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HasContext {
     Yes,
@@ -135,7 +136,7 @@ pub(crate) fn ticks_ns(ticks: i64, ticks_per_s: i64) -> i64 {
     i64::try_from(ns).unwrap_or(i64::MAX)
 }
 
-/// Reads the values from the events of one class in one chunk.
+/// Reads sample values, such as allocated bytes or waiting time, from the JFR events of one class within one chunk of a recording.
 #[derive(Debug)]
 pub(crate) struct CostReader<'a> {
     pub(crate) tally: EventCategory,

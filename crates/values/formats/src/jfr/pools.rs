@@ -94,7 +94,8 @@ impl<'a> Pools<'a> {
             // Accept only backward links, which guarantees termination.
             match usize::try_from(delta.unsigned_abs()).ok().and_then(|delta| at.checked_sub(delta)) {
                 Some(_) if delta == 0 => return Ok(pools),
-                // A checkpoint must end before its successor starts. Overlapping ones would have the same bytes parsed many times.
+                // Each checkpoint event holds constant pools, and must end before the next one starts. If checkpoints could overlap, a
+                // crafted file could make the parser read the same bytes many times.
                 Some(before) if delta < 0 => {
                     end = at;
                     at = before;

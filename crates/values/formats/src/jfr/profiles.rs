@@ -41,7 +41,8 @@ pub(crate) struct Profiles<'a> {
 #[derive(Debug)]
 struct Writer {
     tables: ProfileTablesBuilder,
-    /// Sample indexes by the hash of stack and labels. A long recording repeats the same stacks in every chunk.
+    /// Maps the hash of a stack and its labels to the index of the sample that already has them. It avoids duplicate samples, because a
+    /// long recording repeats the same stacks in every chunk.
     known: HashMap<u128, usize, foldhash::fast::RandomState>,
     /// The sampling period of the latest chunk.
     period: i64,

@@ -37,12 +37,14 @@ impl<'a> Reader<'a> {
         self.values = 0;
     }
 
-    /// Counts one value, and fails if too many values have been read.
+    /// Records that one more field value is being read. Fails if that exceeds a limit on the number of values, which protects against
+    /// damaged files.
     pub(crate) fn step(&mut self) -> Result<(), FormatError> {
         self.steps(1)
     }
 
-    /// Counts several values, and fails if too many values have been read.
+    /// Records that `values` more field values are being read. Fails if that exceeds a limit on the number of values, which protects
+    /// against damaged files.
     #[inline]
     pub(crate) fn steps(&mut self, values: usize) -> Result<(), FormatError> {
         self.values += values;

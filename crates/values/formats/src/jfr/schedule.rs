@@ -59,7 +59,8 @@ impl<'a> Schedule<'a> {
         let chunks = std::mem::take(&mut self.pending);
         let start = chunks.iter().map(|(start, _)| *start).min()?;
         let end = chunks.iter().map(|(_, end)| *end).max()?;
-        // Pauses between chunks are not part of the duration, and neither is their overlap.
+        // The profile's duration is the sum of the chunks' durations, so pauses between chunks do not count. Cap it at the time from the
+        // first start to the last end, in case chunks overlap.
         let recorded = chunks.iter().map(|(start, end)| end.saturating_sub(*start)).fold(0, i64::saturating_add);
         let duration = recorded.min(end.saturating_sub(start));
         Some(match self.offset_ns {

@@ -59,12 +59,12 @@ impl Settings {
         &self.event
     }
 
-    /// Whether the profiler's setting `event` is `wall`, so that it samples wall-clock time instead of CPU time.
+    /// Whether async-profiler was started with `event=wall`, so that it samples wall-clock time instead of CPU time.
     pub(crate) fn is_wall(&self) -> bool {
         self.event == "wall"
     }
 
-    /// Whether wall-clock samples are taken in addition to the samples of the setting `event`, such as CPU time.
+    /// Whether async-profiler takes wall-clock samples in addition to the samples of its main event, such as CPU time.
     pub(crate) fn has_wall(&self) -> bool {
         self.wall.is_some()
     }
@@ -95,8 +95,8 @@ impl Settings {
             | "bus-cycles"
             | "L1-dcache-load-misses" => 1_000_000,
             "cache-misses" | "branch-misses" | "LLC-load-misses" | "dTLB-load-misses" => 1000,
-            // By default, every page fault, context switch, tracepoint, breakpoint and method call
-            // is sampled.
+            // All other counters record every occurrence by default. Examples are page faults, context switches, tracepoints, breakpoints
+            // and method calls.
             _ => 1,
         };
         Some(self.interval.filter(|interval| *interval > 0).unwrap_or(default))

@@ -56,14 +56,14 @@ pub(crate) type KindWeight = (Kind, i64);
 /// chunk's sampling settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Weights {
-    /// The kind of profile and the factor for a sample of the profiler's setting `event`, which is CPU time or a counter such as cache
-    /// misses.
+    /// How to store the samples of the profiler's main event, which is CPU time or a counter such as cache misses. It holds their kind of
+    /// profile, and the amount that one sample represents.
     main: KindWeight,
     cpu_ns: i64,
     wall_ns: i64,
     is_wall: bool,
-    /// If true, samples with the thread state "running" count as wall-clock time instead of CPU time. That applies if wall-clock sampling
-    /// is on and the profiler marks its CPU samples with an unknown thread state.
+    /// If true, samples with the thread state "running" count as wall-clock time instead of CPU time. This is set if wall-clock sampling is
+    /// on and the profiler is async-profiler 3 or later. Those versions give their CPU samples the thread state "unknown".
     runs_on_wall: bool,
     present: PresentCategories,
 }

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-/// Memory that a request may use. A few bytes of OTLP can expand into large structures, so the decoder charges them while they grow.
+/// Limits the memory that decoding one OTLP request may use. A few bytes of OTLP can expand into large structures. So the decoder subtracts
+/// the size of each structure from this budget while it builds them.
 pub trait MemoryBudget {
     /// Decodes a part of the request and charges the size of the result.
     ///

@@ -9,8 +9,8 @@ use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 pub(super) const LOCATIONS_MAX: usize = 16 << 20;
 /// Estimated memory of one location, line or attribute in a converted profile.
 const LOCATION_BYTES: usize = 8;
-/// Converting a request copies each sample's stack and attributes, and the size of those copies is counted in locations. This many bytes of
-/// an attribute count as one location.
+/// The number of attribute bytes that count as one location towards [`LOCATIONS_MAX`]. Attributes count towards that limit because the
+/// conversion copies them for each sample, just like the locations of its stack.
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
 /// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
@@ -38,17 +38,18 @@ pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), S
             check_index("link_index", sample.link_index, tables.link_table.len())?;
             check_indexes("attribute_indices", &sample.attribute_indices, tables.attribute_table.len())?;
             if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
-                return Err("a sample has neither values nor timestamps".to_owned());
+                return Err("an OTLP sample has neither values nor timestamps, but needs at least one of them".to_owned());
             }
             locations = locations.saturating_add(weights.sample(sample));
             if locations > LOCATIONS_MAX {
                 return Err(format!(
-                    "the samples have more than {LOCATIONS_MAX} locations in total: send smaller requests"
+                    "the stacks of the samples exceed the limit of {LOCATIONS_MAX} locations in total: send smaller requests"
                 ));
             }
         }
     }
-    // The conversion copies the locations for each sample.
+    // Reserve memory for the later conversion to Flamelake's profile tables, in which every sample gets its own copy of its stack's
+    // locations.
     budget.take(locations * LOCATION_BYTES)
 }
 
@@ -80,8 +81,8 @@ fn check_tables(tables: &Dictionary) -> Result<(), String> {
     })
 }
 
-/// How much each stack and each attribute adds to the size of a converted sample, counted in locations. It is computed once, because many
-/// samples may refer to the same entry.
+/// The size of each stack and each attribute in the request's dictionary, in the unit of [`LOCATIONS_MAX`]. The sizes are computed once,
+/// because many samples may refer to the same stack or attribute.
 struct Weights {
     stacks: Vec<usize>,
     attributes: Vec<usize>,
