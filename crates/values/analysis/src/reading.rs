@@ -212,11 +212,11 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// Computes the rates, averages or sums. `pushes_by_profile_type` has one entry per profile type. Each entry says when the processes pushed profiles,
-    /// and what the values of those profiles add up to.
+    /// Computes the rates, averages or sums. `pushes_by_profile_type` has one entry per profile type. Each entry says when the processes
+    /// pushed profiles, and what the values of those profiles add up to.
     ///
-    /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type` by the labels in
-    /// `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
+    /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type`
+    /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
     pub fn new(pushes_by_profile_type: Vec<PushCoverage>, params: ReadingQueryParams) -> Self {
         let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states = is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);

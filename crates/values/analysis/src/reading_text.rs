@@ -33,7 +33,8 @@ pub fn is_average_of_several(reading: &Reading) -> bool {
 }
 
 /// Returns an aggregated value as a whole number in the unit of the profile type, such as bytes or nanoseconds. If `measure` is an average,
-/// as for memory in use, the result is `aggregated_value` rounded. If it is a rate or a sum, the result is `sample_sum`, the sum of the stored sample values.
+/// as for memory in use, the result is `aggregated_value` rounded. If it is a rate or a sum, the result is `sample_sum`, the sum of the
+/// stored sample values.
 pub fn value_in_profile_unit(measure: Measure, sample_sum: i64, aggregated_value: f64) -> i64 {
     if measure == Measure::Average { aggregated_value.round() as i64 } else { sample_sum }
 }

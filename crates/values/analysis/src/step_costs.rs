@@ -38,7 +38,8 @@ impl CostsByTimeStep {
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
-    /// Adds a query result, `function_series`, after multiplying its values by `weight`. All profiles in `function_series` must have that same weight.
+    /// Adds a query result, `function_series`, after multiplying its values by `weight`. All profiles in `function_series` must have that
+    /// same weight.
     pub fn add(&mut self, function_series: FunctionSeries, weight: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
@@ -84,8 +85,8 @@ impl CostsByTimeStep {
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `should_fill_total_sums` is true, it also
-    /// fills in `row.total_sums`.
+    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `should_fill_total_sums` is true,
+    /// it also fills in `row.total_sums`.
     ///
     /// The function's share in a time step is computed over the last `window_steps` steps. See
     /// [`Readings::steps_per_push_interval`](crate::reading::Readings::steps_per_push_interval).

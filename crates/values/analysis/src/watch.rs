@@ -1,8 +1,8 @@
 //! The rules of the *watch*, the background job that checks services for regressions, leaks and outliers (docs/design/findings.md).
 //!
-//! Each rule starts from a [`ServiceProcesses`], which holds the total cost of each process of a service over time. When a rule needs call stacks, it
-//! passes a [`ProfileSelection`] to its caller, which reads them. The module `judge` provides the statistical tests for releases, sudden
-//! changes, slow drifts and outliers.
+//! Each rule starts from a [`ServiceProcesses`], which holds the total cost of each process of a service over time. When a rule needs call
+//! stacks, it passes a [`ProfileSelection`] to its caller, which reads them. The module `judge` provides the statistical tests for
+//! releases, sudden changes, slow drifts and outliers.
 //!
 //! A false alarm does more harm than a missed problem, so the rules report nothing when in doubt.
 

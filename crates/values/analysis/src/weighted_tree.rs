@@ -107,8 +107,8 @@ pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledTree {
 }
 
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
-/// weight. The integers are small enough to multiply values up to `sample_sum_max` without overflow. Returns `None` if rounding would then change a
-/// weight by more than 0.05 %.
+/// weight. The integers are small enough to multiply values up to `sample_sum_max` without overflow. Returns `None` if rounding would then
+/// change a weight by more than 0.05 %.
 pub fn to_integer_weights(fractional_weights: &[f64], sample_sum_max: i64) -> Option<(Vec<i64>, f64)> {
     if let [only] = fractional_weights {
         return Some((vec![1], *only));

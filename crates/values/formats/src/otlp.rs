@@ -27,8 +27,8 @@ use self::wire::{Export, Profile};
 pub use self::wire::{ExportResponse, PartialSuccess, UndecodedExportRequest};
 use crate::DecodedBody;
 
-/// Decodes all profiles of an OTLP request. `declares_newest_schema` is true if a header of the request declares the newest version of the OTLP profiles
-/// schema.
+/// Decodes all profiles of an OTLP request. `declares_newest_schema` is true if a header of the request declares the newest version of the
+/// OTLP profiles schema.
 ///
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.

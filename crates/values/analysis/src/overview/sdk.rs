@@ -51,8 +51,8 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
-/// Lists the kinds of profile that the service's SDK supports but that are not in `received_topics`, each with instructions for enabling it.
-/// `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
+/// Lists the kinds of profile that the service's SDK supports but that are not in `received_topics`, each with instructions for enabling
+/// it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
 pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], received_topics: &[Topic]) -> Vec<MissingKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);

@@ -13,7 +13,8 @@ use crate::judge::growth::FleetUsage;
 use crate::judge::own_code::ApplicationFunctions;
 use crate::reading::{PushPeriod, Readings};
 
-/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per cell.
+/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per
+/// cell.
 pub const USAGE_INTERVAL_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
@@ -320,7 +321,8 @@ impl ServiceProcesses {
         }
     }
 
-    /// Returns a selector that matches only `process`. `labels` must be the result of [`distinguishing_label_names`](Self::distinguishing_label_names).
+    /// Returns a selector that matches only `process`. `labels` must be the result of
+    /// [`distinguishing_label_names`](Self::distinguishing_label_names).
     pub(super) fn select(&self, process: &ProcessUsageHistory, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
@@ -364,7 +366,8 @@ fn to_points(periods: &[PushPeriod], are_states: bool) -> Vec<ProcessUsagePoint>
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
         let held_ms: i64 = periods.iter().map(PushPeriod::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a rate.
+        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a
+        // rate.
         let (held_ms, until_ms) =
             if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_INTERVAL_MS, from_ms + USAGE_INTERVAL_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();

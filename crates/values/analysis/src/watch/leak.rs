@@ -47,7 +47,8 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`USAGE_INTERVAL_MS`] are averaged.
+/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`USAGE_INTERVAL_MS`] are
+/// averaged.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
@@ -255,7 +256,8 @@ impl LeakCheckPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime (a
-    /// period between restarts). `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
+    /// period between restarts). `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's
+    /// `probes`.
     pub fn choose_possibly_leaking_functions(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in sites_at_start_middle_end {
@@ -284,9 +286,9 @@ impl LeakCheckPlan {
         self.subject.rise_min().max(LEVEL_PART * level)
     }
 
-    /// Decides whether one function leaks. `interval_sums_by_process` has one map for each examined process, in the order of the field `processes`. A map holds
-    /// the function's bytes or goroutines, added up over the pushes in each ten-minute interval. Its key is the interval's start in Unix
-    /// milliseconds, divided by [`USAGE_INTERVAL_MS`].
+    /// Decides whether one function leaks. `interval_sums_by_process` has one map for each examined process, in the order of the field
+    /// `processes`. A map holds the function's bytes or goroutines, added up over the pushes in each ten-minute interval. Its key is the
+    /// interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
     pub fn check_function_for_leak(&self, interval_sums_by_process: &[BTreeMap<i64, f64>]) -> LeakVerdict {
         let level = |at: usize, point: &ProcessUsagePoint| {
             interval_sums_by_process.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)

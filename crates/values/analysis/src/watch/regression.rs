@@ -104,8 +104,8 @@ impl Regression {
         self.courses.iter().any(|course| course.is_open)
     }
 
-    /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service. Both costs are in
-    /// the profile type's unit per second.
+    /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
+    /// Both costs are in the profile type's unit per second.
     pub fn describe(&self, resource: MeasuredResource, service_cost_per_second: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
         let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;

@@ -21,7 +21,8 @@ pub struct RequestRateSeries {
     /// The labels that say where the requests were served, such as the namespace. The series applies to a process unless the process has a
     /// different value for one of these labels.
     pub labels: Labels,
-    /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
+    /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by
+    /// [`USAGE_INTERVAL_MS`].
     pub cells: BTreeMap<i64, f64>,
 }
 

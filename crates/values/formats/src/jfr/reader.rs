@@ -72,7 +72,8 @@ impl<'a> Reader<'a> {
         self.take(1).map(|bytes| bytes[0])
     }
 
-    /// Reads a JFR varint: seven bits per byte, lowest first. Unlike in protobuf's varints, a ninth byte is the last and contributes all eight bits.
+    /// Reads a JFR varint: seven bits per byte, lowest first. Unlike in protobuf's varints, a ninth byte is the last and contributes all
+    /// eight bits.
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<i64, FormatError> {
         match *self.rest {
