@@ -8,7 +8,8 @@ use std::{env, fs, io};
 fn main() -> io::Result<()> {
     let variable = |name| env::var_os(name).map(PathBuf::from).ok_or_else(|| io::Error::other(name));
     let here = variable("CARGO_MANIFEST_DIR")?;
-    // Both folders are kept in git, because Cargo reruns a build script every time if a watched path is missing.
+    // The folders `web/dist` and `page` must always exist, so both are kept in git. Cargo reruns a build script on every build if a watched
+    // path is missing.
     let built = here.join("../../../web/dist");
     let released = here.join("page");
     println!("cargo::rerun-if-changed=build.rs");

@@ -12,8 +12,8 @@ use crate::records::{Records, Renewals, TokenRecord};
 use crate::token_keys::key_for_customer;
 
 const TOKENS_MAX: usize = 200_000;
-// Stored changes to tokens are never deleted, so these two constants limit how many of them a customer can cause. They do not apply to
-// operators.
+// Every change to a token stays stored for ever. These two constants therefore limit how many tokens and renewals a customer can add. They
+// do not apply to operators.
 const TOKENS_PER_TENANT_MAX: usize = 1000;
 const RENEWALS_PER_DAY_MAX: u32 = 100;
 
@@ -21,17 +21,18 @@ const RENEWALS_PER_DAY_MAX: u32 = 100;
 #[derive(Debug)]
 pub(crate) struct TokenCreation<'a> {
     pub(crate) name: &'a str,
-    /// The token as it would be created now.
+    /// The record that is stored if the request creates a new token.
     pub(crate) token: TokenRecord,
     /// Whether the caller supplied the hash of the token's secret. If not, an existing token with the same name, tenants and rights counts
     /// as the same token.
     pub(crate) has_chosen_hash: bool,
-    /// Whether an existing token keeps its expiry.
+    /// If the requested token already exists, whether its expiry time is left unchanged.
     pub(crate) keeps_expiry: bool,
 }
 
 impl TokenCreation<'_> {
-    /// Decides how the request changes the stored tokens, and returns the records to store. `file` has the tokens from the tokens file.
+    /// Decides how the request changes the stored tokens, and returns the records to store. `file` has the tokens that are defined in
+    /// `auth.tokens-file`.
     pub(crate) fn decide(&self, state: &State, file: &[FileToken]) -> Result<Records, StatusError> {
         if !self.token.is_valid_at(self.token.created_at_ms) {
             return Err(self.refuse(ErrorCode::InvalidArgument, "it would expire in the past"));

@@ -107,8 +107,8 @@ impl AdminService {
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
         let with_use = |details: Token, sha256: &str, author: TokenAuthor| {
-            // Earlier releases recorded uses by token name. Different tenants' tokens can share a name, so show these records only to
-            // operators.
+            // Earlier releases recorded the last use of a token under the token's name. Tokens of different tenants can share a name, so
+            // only operators may see these old records.
             let sees_names = own.0.is_none() && author != TokenAuthor::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);
             let last = uses.get(&to_fingerprint(sha256)).or(by_name);

@@ -30,7 +30,7 @@ pub(crate) fn merge_uses(uses: &mut LastTokenUses, more: LastTokenUses) {
 
 #[derive(Debug, Default)]
 pub(crate) struct AccessTracker {
-    /// The time and the address of the last request, by the hash of its token.
+    /// The time and the client address of each token's last request, keyed by the hash of the token.
     uses: BTreeMap<String, (i64, String)>,
     /// For each refused client, the time of its last request and the number of its requests.
     refused: BTreeMap<Sender, (i64, u64)>,

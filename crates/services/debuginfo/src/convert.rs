@@ -23,8 +23,8 @@ type Reader<'a> = EndianSlice<'a, RunTimeEndian>;
 /// Maximum number of addresses at which a function, inlined call or source line begins or ends, for one binary. Each takes eight bytes
 /// until they are sorted.
 const BOUNDARIES_MAX: usize = 32 << 20;
-/// Memory is reserved from the request's budget for this many addresses at a time. The amount per address, `ADDRESS_BYTES`, also covers the
-/// DWARF line rows that lookups cache.
+/// The number of addresses for which memory is reserved at once from the request's budget. Each address counts as `ADDRESS_BYTES`. That
+/// amount includes the DWARF line rows that are cached while addresses are looked up.
 const ADDRESSES_CHARGED: usize = 1 << 16;
 const ADDRESS_BYTES: u64 = 32;
 /// The number of lookups after which the `addr2line` context is recreated.
@@ -390,8 +390,9 @@ impl TableBuilder<'_> {
             ahead = next();
             let name = match &frame.function {
                 Some(function) => function.raw_name().ok().map(|name| name_of(names, &name, function.language)),
-                // The debug information has no name for this frame. If it is the outermost function, take the name from the ELF symbol
-                // table. An inlined function is skipped; its name is missing if the supplementary file of `dwz` is missing.
+                // The debug information has no name for this frame. If the frame is the outermost function, take the name from the ELF
+                // symbol table. Otherwise it is an inlined function, and is skipped. Inlined functions lack names if the supplementary
+                // debug file from `dwz` is missing.
                 None if matches!(ahead, Ok(None)) => symbols.at(address).map(|name| name_of(names, name, None)),
                 None => None,
             };

@@ -78,7 +78,7 @@ enum FetchError {
     Status { url: String, status: http::StatusCode },
     #[error("the file at {url} is larger than {max} bytes (symbolizer.max-symbol-size-bytes)")]
     TooLarge { url: String, max: u64 },
-    #[error("the task that converts the file to a symbol table failed: {0}")]
+    #[error("the task that converts the file from debuginfod to a symbol table failed: {0}")]
     Thread(String),
     #[error(transparent)]
     Convert(#[from] SymbolTableConversionError),
@@ -110,7 +110,7 @@ impl DebuginfodClient {
         metrics: Metrics,
         queue: mpsc::Receiver<FetchRequest>,
     ) -> Self {
-        // A server may store a file under another name and redirect to it.
+        // Follow redirects within the same origin, because a debuginfod server may store a file under another name.
         let options = HttpOptions { redirects: Redirects::SameOrigin, ..HttpOptions::new(config.debuginfod_timeout) };
         let http = options.build().expect("a client that does not need TLS can always be built");
         Self { http, config, store, clock, known, metrics, queue }

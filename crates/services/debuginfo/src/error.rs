@@ -27,7 +27,7 @@ pub enum SymbolTableConversionError {
     #[error("not a readable source map: {0}")]
     SourceMap(String),
     /// A size limit was exceeded.
-    #[error("too many {what}: {found}, but the limit is {max}")]
+    #[error("cannot convert the debug information, because it has too many {what}: {found}, but the limit is {max}")]
     TooLarge {
         /// The quantity that is too large.
         what: &'static str,

@@ -17,8 +17,8 @@ use crate::store::{Store, TableStamp};
 
 /// Maximum number of tenants in the cache. At this limit, the cache is cleared.
 const TENANTS_MAX: usize = 10_000;
-/// Object stores list modification times in whole seconds, so two uploads in quick succession can look identical. Once listings have shown
-/// the same size and time for this long, the table counts as unchanged.
+/// How long a symbol table must be listed with the same size and modification time before it counts as unchanged. Object stores list these
+/// times in whole seconds, so two uploads in quick succession can look identical.
 const STAMP_SETTLES_AFTER: Duration = Duration::from_secs(2);
 
 /// Identifies one upload of a symbol table. It changes when the table of a build id is replaced.
@@ -62,7 +62,7 @@ impl KnownTables {
         let upload = match self.store.read_table(&self.tenant, id).await {
             Ok(Some(stored)) => Some((stored.crc32c, stored.finished_at_ms)),
             Ok(None) => return Ok(None),
-            // The damage is reported when the table is loaded.
+            // Ignore damaged metadata here. The damage is reported later, when the symbol table is loaded.
             Err(error) if error.code == ErrorCode::DataLoss => None,
             Err(error) => return Err(error),
         };
@@ -92,7 +92,8 @@ pub(crate) struct TableListingCache {
 #[derive(Debug, Default)]
 struct Listings {
     by_tenant: HashMap<TenantLife, Arc<KnownTables>>,
-    /// The number of calls of [`TableListingCache::invalidate`]. A listing that overlaps such a call may be outdated, and is not cached.
+    /// The number of calls of [`TableListingCache::invalidate`]. If this number changes while the bucket is being listed, that listing may
+    /// be outdated and is not cached.
     changes: u64,
 }
 

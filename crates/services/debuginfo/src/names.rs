@@ -30,7 +30,7 @@ impl TableList {
 #[derive(Debug)]
 pub struct QuerySymbolTables {
     pub(crate) tenant: TenantId,
-    /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
+    /// The symboliser that resolves native addresses. `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(crate) symboliser: Option<Symboliser>,
     known: OnceCell<Arc<KnownTables>>,
 }

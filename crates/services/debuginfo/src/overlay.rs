@@ -18,10 +18,12 @@ use crate::table::FrameView;
 /// The memory overhead of one string: its header, and its entries in a list and in a map.
 const TEXT_BYTES: usize = 64;
 
-/// A [`SymbolSource`] that extends `base` with names for its unresolved locations.
+/// A [`SymbolSource`] that combines the stored symbols in `base` with function names for native addresses, which come from uploaded debug
+/// information.
 pub(crate) struct Overlay {
     pub(crate) base: Arc<dyn SymbolSource>,
-    /// The names that symbol tables provide. They cover at least all stacks of `base`.
+    /// The function names from uploaded debug information. They have been looked up for every stack in `base`, and possibly for newer
+    /// stacks too.
     pub(crate) layer: Arc<NameLayer>,
 }
 
@@ -29,8 +31,8 @@ pub(crate) struct Overlay {
 #[derive(Clone, Debug)]
 pub(crate) struct NameLayer {
     id: SymbolTableId,
-    /// The first id of the functions that were resolved from symbol tables. It is higher than all function ids that the stored locations
-    /// use.
+    /// The lowest id of the functions that come from uploaded debug information. All function ids of the stored symbols are below it, so
+    /// the two sets cannot collide.
     first_function: u32,
     functions: Vec<Function>,
     function_ids: HashMap<Function, u32>,
@@ -52,7 +54,8 @@ pub(crate) struct NameLayer {
     is_unnamed: Vec<bool>,
     /// The parent and name of each function node.
     nodes: Vec<(u32, u32)>,
-    /// Maps a parent and a name to the child node, for nodes that are not stored directly after their parent.
+    /// Maps a parent node and a function name to the child node. A child that is stored directly after its parent has no entry, because it
+    /// is found by its position.
     later_children: HashMap<(u32, u32), u32>,
 }
 
@@ -145,8 +148,8 @@ impl NameLayer {
             first_function = lines.iter().map(|line| line.function + 1).fold(first_function, u32::max);
             found.push(NewLocation { location, mapping, address, has_lines: !lines.is_empty() });
         }
-        // The stored symbols may have gained functions. Renumber the functions from symbol tables, so that their ids stay above the stored
-        // ones.
+        // The stored symbols may have gained functions since the last call. Shift the ids of the functions from debug information, so that
+        // they stay above the ids of the stored functions.
         let shift = first_function - self.first_function;
         self.lines.iter_mut().for_each(|line| line.function += shift);
         self.first_function = first_function;
@@ -187,8 +190,8 @@ impl NameLayer {
         for stack in self.stack_count()..base.stack_count() {
             let parent = base.stack_parent(stack) as usize;
             let Location { path, has_function, .. } = self.get(base.stack_location(stack));
-            // If this is the stack's first frame with a function, attach it to the root and drop its unnamed callers. Stored function trees
-            // do the same.
+            // If no caller of this frame has a function name, but the frame has one, attach the frame directly to the root. That drops the
+            // unnamed callers, as the stored function trees do.
             let above = if self.is_unnamed[parent] && has_function { 0 } else { self.stack_nodes[parent] };
             let node = (path[0]..path[1]).fold(above, |node, at| self.child(node, self.path_names[at as usize]));
             self.stack_nodes.push(node);
@@ -216,7 +219,8 @@ impl NameLayer {
         self.locations[at.location as usize] = Some(Location { path, has_function, ..self.get(at.location) });
     }
 
-    /// Finds or creates a child. Most nodes are the first child of the node before them, and need no hashing.
+    /// Returns the child of `parent` with this name, and creates it if it does not exist. Most nodes are stored directly after their
+    /// parent, so they are found without a hash lookup.
     fn child(&mut self, parent: u32, name: u32) -> u32 {
         let new = self.nodes.len() as u32;
         let child = match self.nodes.get(parent as usize + 1) {

@@ -24,7 +24,8 @@ pub struct SymbolisedSource<'a> {
     source: &'a dyn ProfileSource,
     names: &'a QuerySymbolTables,
     cache: &'a QueryCache,
-    /// The partitions that have locations without lines.
+    /// The partitions with native addresses that have no function names yet, by partition number. A partition holds the data of one
+    /// service.
     native: OnceLock<HashMap<u32, PartitionInfo>>,
 }
 
@@ -36,8 +37,8 @@ impl std::fmt::Debug for SymbolisedSource<'_> {
 
 impl<'a> SymbolisedSource<'a> {
     /// Wraps a source for one query.
-    pub fn new(source: &'a dyn ProfileSource, names: &'a QuerySymbolTables, cache: &'a QueryCache) -> Self {
-        Self { source, names, cache, native: OnceLock::new() }
+    pub fn new(source: &'a dyn ProfileSource, symbol_tables: &'a QuerySymbolTables, cache: &'a QueryCache) -> Self {
+        Self { source, names: symbol_tables, cache, native: OnceLock::new() }
     }
 
     fn native(&self, part: u32) -> Option<&PartitionInfo> {
@@ -55,8 +56,8 @@ impl<'a> SymbolisedSource<'a> {
 
     async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, SourceError> {
         let base = self.source.symbols(part, SymbolDetail::Locations).await?;
-        // Choose the cache key for the resolved names. For a block, use the block's id, because its symbols get a new id whenever they are
-        // decoded. For rows in an ingester's memory, use the id of their symbols, which survives flushes.
+        // Choose the key under which the resolved names are cached. The symbols of a block get a new id whenever they are decoded, so use
+        // the block's id. For rows in an ingester's memory, use the id of their symbols, which stays the same across flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
             Some(block @ PartitionContentId::Block(..)) => Some(CacheKey::from_inputs(&(block, tables))),
             _ => base.table_id().map(|id| CacheKey::from_inputs(&(id, tables))),

@@ -34,7 +34,7 @@ const MEMORY_PER_BYTE: usize = 4;
 const TEXT_BYTES_MAX: usize = 512;
 /// How long a push waits for its source maps to load.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// The placeholder name for the start of a token that has no original name in the source map.
+/// The name that is stored for a JavaScript token if the source map gives no original name for it.
 const SAME_NAME: &str = ".";
 /// Maximum length of a minified name. Three characters are enough for 200,000 variables in one scope.
 const MINIFIED_LENGTH_MAX: usize = 3;
@@ -53,8 +53,8 @@ fn without_mark(file: &[u8]) -> &[u8] {
     file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file)
 }
 
-/// Converts a source map to a symbol table. An original name is recorded only for the first column of its token. Otherwise, looking up a
-/// function's start could return the name of the preceding token.
+/// Converts a source map to a symbol table. The original name of a JavaScript token is stored only at the token's first column. If it
+/// covered the following columns too, a lookup of a function's start could return the name of the preceding token.
 pub(crate) fn convert(file: &[u8]) -> Result<ConvertedSymbolTable, SymbolTableConversionError> {
     if file.len() > MAP_BYTES_MAX {
         return Err(SymbolTableConversionError::TooLarge {
@@ -152,8 +152,8 @@ impl Symboliser {
         let mut problems = Vec::new();
         for (file, mut numbers) in by_file {
             numbers.retain(|at| frames[*at].start_column > 0);
-            // A bundled script usually runs in a different folder than it was built in. So use the longest suffix of its path that has a
-            // source map.
+            // A bundled script usually runs in a different folder than it was built in. So drop leading folders from its path until a
+            // source map is found for the remaining path.
             let path = to_path(file);
             let ends = std::iter::once(&*path).chain(path.match_indices('/').map(|(at, _)| &path[at + 1..]));
             let mut ids = ends.filter_map(|end| BuildId::parse(&source_map_id(service, version, end)));
@@ -180,8 +180,8 @@ impl Symboliser {
             let why = outcome.explain_for_map();
             problems.extend(why.map(|why| (outcome, format!("the source map of {path} was not used: {why}"))));
         }
-        // In some scripts, only code that the bundler generated runs, so their source maps match no frame. Do not report that as a problem
-        // if other source maps match.
+        // Some scripts run only code that the bundler has generated, so their source maps match no stack frame. That is not reported as a
+        // problem if the source map of another script matches.
         let fits_build = originals.iter().any(Option::is_some);
         let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
         let problem = problem.map(|(_, text)| text);
@@ -205,8 +205,9 @@ fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
         if frame.line == frame.start_line { start } else { to_address(frame.line.saturating_sub(1), u32::MAX - 1) };
     // V8 counts columns in UTF-16 code units. An anonymous function has no name in the script.
     let length = if frame.function.starts_with('(') { 0 } else { frame.function.encode_utf16().count() };
-    // The function's name is searched at a fixed distance before its start. V8 may have composed a long name from several tokens, and the
-    // token at that distance would then be unrelated. So allow text such as `=function` in between only for short names.
+    // The function's name is looked up at the column where it would begin, counted back from the function's start. For a short, minified
+    // name, also try columns that leave room for text such as `=function`. Do not try those for a long name, which V8 may have composed
+    // from several tokens: the lookup would find an unrelated token.
     let is_possible = |gap: &str| length > 0 && (gap.is_empty() || length <= MINIFIED_LENGTH_MAX);
     let name_column = |gap: &str| column.checked_sub((length + gap.len()) as u32).filter(|_| is_possible(gap));
     [start, sampled]

@@ -50,7 +50,7 @@ struct Inner {
     lives: TenantLives,
     tables: moka::future::Cache<TableKey, Arc<LoadedTable>>,
     metrics: Metrics,
-    /// `None` if no debuginfod server is configured.
+    /// The queue of build ids to fetch from debuginfod servers. `None` if no such server is configured.
     fetch_queue: Option<FetchQueue>,
 }
 
@@ -131,8 +131,8 @@ impl Symboliser {
         self.inner.tables.run_pending_tasks().await;
     }
 
-    /// Returns the symbol table of a build id, from the requested upload or a later one. Returns `None` if the table has been deleted or is
-    /// damaged; damage is logged.
+    /// Returns the symbol table of a build id. It comes from the upload that `version` identifies, or from a later upload that has replaced
+    /// it. Returns `None` if the table has been deleted or is damaged. Damage is logged.
     pub(crate) async fn table(
         &self,
         tenant: &TenantId,
@@ -195,8 +195,8 @@ impl Symboliser {
             }
             named += found;
         }
-        // Record whether the table has resolved a frame. For source maps, the caller does that, because one script frame needs several
-        // lookups and a single match does not prove success.
+        // Record whether the symbol table has resolved a stack frame. For a source map, the caller records this instead. A JavaScript frame
+        // needs several lookups, and one successful lookup does not mean that the frame was resolved.
         if !loaded_table.layout.is_from_source_map() && !addresses.is_empty() {
             loaded_table.uses.record(if named > 0 { UseOutcome::Named } else { UseOutcome::NoMatch });
         }

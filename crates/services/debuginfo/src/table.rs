@@ -131,7 +131,7 @@ impl TableWriter {
     }
 }
 
-/// An open table. The caller has already verified its checksum.
+/// A symbol table whose Parquet footer has been parsed. The caller has already verified the file's checksum.
 #[derive(Debug)]
 pub(crate) struct Table {
     bytes: Bytes,

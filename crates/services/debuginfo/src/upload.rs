@@ -91,7 +91,7 @@ impl DebugInfoUploads {
         Ok(self.store.read_table(tenant, id).await?.is_none_or(|stored| file.replaces(&stored.file)))
     }
 
-    /// Whether the build id has a table that no upload in progress will replace.
+    /// Whether a symbol table is stored for the build id, and is not about to be replaced by an unfinished upload.
     async fn is_complete(&self, tenant: &TenantId, id: &BuildId, listed: &StoredObjects) -> Result<bool, StatusError> {
         if !(listed.has_table && listed.has_upload) {
             return Ok(listed.has_table);

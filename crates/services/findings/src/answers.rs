@@ -25,8 +25,8 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) limit: usize,
 }
 
-/// If an open regression introduced the waste that an advice finding reports, merges the advice into the regression, so that the cost is
-/// not counted twice. The regression gets the suggested fix of the advice.
+/// Merges advice into the open regression that concerns the same function, so that the cost is not counted twice. Advice is a finding that
+/// reports a known pattern of wasteful code. The regression takes over its suggested fix.
 fn fold_advice(findings: &mut Vec<StoredFinding>) {
     let is_open = |it: &Finding, kind: FindingKind| (it.kind, it.state) == (kind, FindingState::Open);
     for stored in findings.extract_if(.., |it| is_open(&it.finding, FindingKind::Advice)).collect::<Vec<_>>() {
@@ -105,8 +105,8 @@ impl FindingsService {
         };
         let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
         let pending = || recent().filter(|release| release.verdict == Verdict::Pending);
-        // A release can await its verdict in several environments. It can be judged once the environment that got it last has run it long
-        // enough.
+        // A release can start in several environments at different times. Its verdict has to wait until the release has run long enough in
+        // the environment where it started last.
         let newest_start_ms =
             |release: &Release| release.environments.last().map_or(release.since_ms, |it| it.since_ms);
         let coverages = || document.leak_coverage.values().copied();
@@ -165,8 +165,8 @@ impl FindingsService {
         Ok(ReleaseList { total: matching().count().max(releases.len()), releases })
     }
 
-    /// Returns a placeholder release that explains why the requested release is not listed, and whether waiting can
-    /// help.
+    /// Returns a placeholder entry for a requested release that is not listed. The entry explains why the release is missing, and whether
+    /// it may still appear.
     async fn explain_absence(
         &self,
         tenant: &TenantId,

@@ -60,7 +60,8 @@ impl FindingsService {
         post
     }
 
-    /// Posts the findings that are due to the tenant's webhook, and records the result. Returns the updated document.
+    /// Posts the tenant's pending findings to its webhook, and stores which of them were sent. Returns the tenant's updated findings and
+    /// releases.
     pub(crate) async fn post_findings(
         &self,
         tenant: &TenantId,

@@ -29,10 +29,12 @@ const OUTLIER_UNSEEN_MS: i64 = 3 * HOUR_MS;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct FindingsDocument {
-    /// The time up to which the periodic checks have covered the profiles. A manual refresh does not advance it.
+    /// The time up to which the periodic checks have examined the tenant's profiles, in Unix milliseconds. A check that a client requests
+    /// does not advance it.
     pub(crate) watched_ms: Option<i64>,
     pub(crate) census: Option<ServiceCounts>,
-    /// For each service, which leaks its last check could have detected with the available profiles. The key is the [`service_key`].
+    /// For each service, the kinds of leaks that the last check had enough profiles to detect. The key is the hashed service name from
+    /// [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, DetectableLeaks>,
     pub(crate) findings: Vec<StoredFinding>,
     pub(crate) releases: Vec<StoredRelease>,
@@ -58,9 +60,9 @@ pub(crate) struct StoredFinding {
     /// Whether the finding has been sent to the webhook.
     #[serde(rename = "is_told")]
     pub(crate) is_notified: bool,
-    /// The finding's labels while an Alertmanager has it as an open alert.
+    /// The labels with which the finding was sent to an Alertmanager. `None` unless that alert is still open.
     pub(crate) alerted: Option<BTreeMap<String, String>>,
-    /// For a regression, how it began.
+    /// How the regression began. It is unused for other kinds of findings.
     pub(crate) onset: RegressionOnset,
 }
 
@@ -105,8 +107,9 @@ pub(crate) fn service_key(service: &str) -> String {
 }
 
 impl StoredFinding {
-    /// Returns the timestamp that decides when the finding expires. For a regression, that is its start, because it names the previous
-    /// version and must expire together with its release. For other findings, it is when they were last seen.
+    /// Returns the timestamp from which the finding's retention period is counted. For a regression, that is the time at which it began. A
+    /// regression names the service's previous version, so it must expire together with its release. For other findings, it is the time at
+    /// which they were last seen.
     fn age_ms(&self) -> i64 {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
@@ -128,7 +131,8 @@ impl StoredFinding {
         if new.finding.seen_ms < old.seen_ms {
             return;
         }
-        // A finding that returns within a day of being resolved is not announced again.
+        // Decide whether a resolved problem has come back as a new one, which is sent to the webhook again. That requires more than a day
+        // since it was resolved, and never applies to regressions.
         let is_back = old.kind != FindingKind::Regression
             && old.state == FindingState::Resolved
             && old.resolved_ms.is_some_and(|at_ms| at_ms + DAY_MS < new.finding.seen_ms);
@@ -182,7 +186,8 @@ impl FindingsDocument {
         }
     }
 
-    /// Stores the counts of services. Also drops the record of the last leak check for each service whose key is not in `with_memory`.
+    /// Stores the counts of the tenant's services. `with_memory` has the hashed names of the services whose profiles can show leaks. The
+    /// results of earlier leak checks are dropped for all other services.
     pub(crate) fn set_census(&mut self, census: ServiceCounts, with_memory: &BTreeSet<String>) {
         self.census = Some(census);
         self.leak_coverage.retain(|key, _| with_memory.contains(key));
@@ -236,8 +241,9 @@ impl FindingsDocument {
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()
     }
 
-    /// Drops every finding and release that may be derived from deleted profiles. They do not record all labels of their profiles. So this
-    /// drops the entries of every service that the selector can match, unless they concern a different time.
+    /// Drops every finding and release that may be derived from deleted profiles. These entries do not record all labels of their profiles,
+    /// so only the service and the time are compared. An entry is dropped if the selector can match its service and `range` overlaps its
+    /// time.
     pub(crate) fn erase(&mut self, delete_id: &str, selector: &Selector, range: TimeRange) {
         if self.erased.iter().any(|id| id == delete_id) {
             return;
@@ -254,8 +260,8 @@ impl FindingsDocument {
             let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
             let latest_ms = release.environments.last().map_or(release.since_ms, |environment| environment.since_ms);
-            // Drop a failed release together with its finding, because its reason contains the function name from that
-            // finding.
+            // If the finding of a failed release was dropped, drop the release too. The release's `reason` text repeats the function name
+            // from that finding.
             let has_lost_finding = release.verdict == Verdict::Fail
                 && selector.may_match_label(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);

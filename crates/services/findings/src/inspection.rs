@@ -28,7 +28,7 @@ pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
 pub(crate) enum InspectionTrigger {
     /// The first periodic check of the tenant. Every rule runs.
     FirstRound,
-    /// A periodic check of the time since the previous one. Only the rules that are due run.
+    /// A periodic check of the profiles since the previous check. Each detection rule has its own period, and runs only if it is due.
     Round,
     /// A client has requested an immediate check of a time range. Every rule runs, and no rule waits for further profiles.
     Refresh,
@@ -122,7 +122,8 @@ fn to_change(finding: Finding) -> DocumentChange {
     DocumentChange::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
 }
 
-/// Converts a selection of profiles to the API type. The end moves back by 1 ms, because clients treat it as inclusive.
+/// Converts a selection of profiles to the type that the API returns. The selection's end time is exclusive and the API's is inclusive, so
+/// 1 ms is subtracted.
 fn to_scope(name: &str, part: &ProfileSelection) -> Scope {
     let ProfileSelection { selector, span, .. } = part;
     Scope { name: name.to_owned(), selector: selector.to_string(), from_ms: span.from_ms, until_ms: span.until_ms - 1 }

@@ -1,5 +1,5 @@
-//! Checks new services for known waste when a user requests findings. The periodic check could take up to six hours to
-//! get to them, although one profile is enough.
+//! Checks new services for known patterns of wasteful code when a user requests findings. This check needs only one profile, but the
+//! periodic run could take up to six hours to reach a new service.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
 use crate::reader::{is_watched, select_service};
 use crate::service::FindingsService;
 
-/// Limits on the number of new services and on the time that one request spends on them. The periodic check covers the
-/// rest.
+/// The maximum number of new services that one request checks, and the maximum time that it spends on them. The periodic check handles the
+/// remaining services.
 const SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 

@@ -37,7 +37,7 @@ pub(crate) struct ServiceInventory {
     /// The name of the label that holds the service's version. It is the first of the tenant's configured version labels that the service
     /// has.
     pub(crate) version_label: Option<String>,
-    /// The pairs of version and environment name that occur in the service's profiles of time or allocations.
+    /// The pairs of service version and environment name that occur in the service's CPU, wall time or allocation profiles.
     pub(crate) rollouts: BTreeSet<(String, String)>,
 }
 
@@ -82,7 +82,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
-    done.map_err(|error| StatusError::internal(format!("a check for findings ended unexpectedly: {error}")))
+    done.map_err(|error| StatusError::internal(format!("internal error: a check for findings ended unexpectedly: {error}")))
 }
 
 impl ProfileReader {
@@ -236,8 +236,9 @@ impl ProfileReader {
         Ok(lines)
     }
 
-    /// Runs a synchronous detection rule on its own thread, and runs the queries for the call trees that the rule requests. After a failed
-    /// query or a cancellation, this function returns at once, and the rule gets empty trees until it ends.
+    /// Runs a synchronous detection rule on its own thread. Whenever the rule requests a call tree, this function runs the query for it.
+    ///
+    /// If a query fails or is cancelled, this function returns at once. The rule keeps running until it ends, and gets empty trees.
     pub(crate) async fn with_stacks<T: Send + 'static>(
         &self,
         profile_type: &ProfileType,
@@ -261,11 +262,11 @@ impl ProfileReader {
         while let Some((part, reply)) = requests.recv().await {
             drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
         }
-        result.await.map_err(|_| StatusError::internal("a check for findings ended unexpectedly"))
+        result.await.map_err(|_| StatusError::internal("internal error: a check for findings ended unexpectedly; please report this"))
     }
 
-    /// Reads the cost of each function, including its callees, over time. Costs are summed per ten-minute interval (a cell), and keyed by
-    /// the index of that interval.
+    /// Reads the cost of each function, including its callees, over time. The costs are summed per ten-minute interval, and keyed by the
+    /// index of that interval.
     pub(crate) async fn read_sums(
         &self,
         profile_type: &ProfileType,
@@ -341,5 +342,5 @@ fn scale(tree: Tree, factor: i64) -> Tree {
 }
 
 fn mismatch() -> StatusError {
-    StatusError::internal("internal error: a result does not match its query; please report this")
+    StatusError::internal("internal error: a check for findings got a result that does not match its query; please report this")
 }

@@ -54,8 +54,7 @@ impl Prometheus {
         headers
     }
 
-    /// Queries the request rate of a service for each ten-minute interval (a cell) of a time range. The error is a message for the server
-    /// logs.
+    /// Queries the request rate of a service for each ten-minute interval of a time range. The error is a message for the server logs.
     pub(crate) async fn count_requests(
         &self,
         webhook: &Webhook,

@@ -17,8 +17,8 @@ use crate::service::FindingsService;
 
 /// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
-/// A profile's timestamp is the time at which it began. It can arrive much later, because it may be long, or wait in an agent or a
-/// collector. So each periodic check also looks for new profiles this far before the previous check. This is the default of
+/// How far before the previous periodic check each check looks for newly arrived profiles. A profile can arrive long after its timestamp,
+/// which is the time at which it began. It may cover a long time, or wait in an agent or a collector. The value equals the default of
 /// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
@@ -53,8 +53,8 @@ impl FindingsService {
         }
         let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
         let finish = |document: &mut FindingsDocument| {
-            // Do not undo the progress of a concurrent check. Also cap the time at the present, in case an earlier writer's clock was
-            // ahead.
+            // Never move the time of the last check backwards, because a concurrent check may have got further. Also cap it at the present,
+            // in case the clock of an earlier writer was ahead.
             document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
             if let Some((census, with_memory)) = &census {
                 document.set_census(*census, with_memory);
@@ -155,7 +155,7 @@ impl FindingsService {
     ) -> Result<FindingsDocument, StatusError> {
         let oldest_ms = oldest_ms(self.now_ms(), self.deps.limits.for_tenant(tenant).retention_period);
         let change = |document: &mut FindingsDocument| {
-            // A delete ran since `known` was read. Storing the changes could bring back names from the deleted profiles.
+            // Profiles were deleted after this check began. Its results may contain names from those profiles, so they must not be stored.
             if document.erased.last() != known.erased.last() {
                 return Err(StatusError::unavailable(
                     "profiles were deleted while they were checked for findings: try again",

@@ -11,10 +11,10 @@ use flamelake_runtime::clock::SharedClock;
 
 use crate::document::FindingsDocument;
 
-/// The name of the folder, within each tenant's folder, that holds the stored versions of its findings.
+/// The name of two folders in the bucket. Within each tenant's folder, it holds the stored versions of that tenant's findings.
 ///
-/// A top-level folder with the same name has one empty marker object per tenant that has findings or releases. One listing of it finds the
-/// idle tenants whose findings can expire.
+/// At the top level, it holds one empty object per tenant that has findings or releases. A single listing thus finds all tenants whose
+/// findings can expire, even if they no longer send profiles.
 const FOLDER: &str = "findings";
 
 /// The findings and releases of all tenants.
@@ -104,7 +104,7 @@ impl DerivedDataStore for FindingStore {
             // A damaged document must not block a delete, so discard it. Later checks recreate the findings that still
             // apply.
             Err(error) if error.code == ErrorCode::DataLoss => {
-                tracing::warn!(%tenant, %error, "the stored findings are damaged, so the delete discards all of them, including which ones were dismissed");
+                tracing::warn!(%tenant, %error, "the stored findings are damaged, so the request to delete profiles discards all findings of the tenant, including the record of which ones were dismissed");
                 self.delete_states(tenant, 0).await?;
                 self.change(tenant, erase).await?;
             }

@@ -28,7 +28,8 @@ const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
 #[derive(Debug, Default)]
 pub(crate) struct WatchState {
     tenants: BTreeMap<TenantId, TenantWatchState>,
-    /// The tenants that may have stored findings or releases, to which the retention must be applied. `marked_ms` is when they were listed.
+    /// The tenants that may have stored findings or releases, which must be deleted when they expire. `marked_ms` is when these tenants
+    /// were listed.
     marked: BTreeSet<TenantId>,
     marked_ms: Option<i64>,
 }
@@ -38,7 +39,7 @@ struct TenantWatchState {
     /// The number that distinguishes this tenant from removed tenants of the same name. The state is dropped when the
     /// number changes.
     life: u64,
-    /// The time from which on the tenant's profiles have not been checked yet, in Unix milliseconds.
+    /// The start of the time range whose profiles have not been checked for findings yet, in Unix milliseconds.
     unwatched_ms: i64,
     /// When a check last found that the tenant has no new profiles.
     silent_ms: i64,
@@ -123,7 +124,8 @@ impl FindingsService {
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
         if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
-            // Committing an empty list of changes removes expired findings. It writes nothing if no entry has expired or been resolved.
+            // Store an empty list of changes, because storing also removes expired findings. Nothing is written unless an entry has expired
+            // or been resolved.
             let known = self.store.load(tenant).await?;
             let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
             self.note(tenant, notes, &document);

@@ -16,13 +16,13 @@ use tracing::warn;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
 
-/// The timeout of a request. It is longer than the connect timeout, because only a failure to connect proves that the
-/// receiver did not get the findings.
+/// The timeout of a webhook request. It is longer than the connect timeout, so that an unreachable receiver is reported as a failure to
+/// connect. Only that kind of failure proves that the findings did not arrive.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum length of a line in a message. Function names with generic types can be many kilobytes long.
 const LINE_CHARS_MAX: usize = 500;
-/// An open alert expires after this many check intervals, but no sooner than after an hour. It therefore stays open while another querier
-/// takes over the tenant.
+/// How long an alert stays open in Alertmanager without being sent again, as a multiple of `findings.interval`. At least an hour applies.
+/// The alert therefore stays open while another querier takes over the tenant.
 const ALERT_ROUNDS: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,8 @@ impl Webhook {
         Ok(self.http.get_or_init(|| client))
     }
 
-    /// Posts the findings to each replica of the webhook receiver, in one request per replica. Returns the most successful of the results.
+    /// Posts the findings to each replica of the webhook receiver, in one request per replica. Succeeds if any replica accepts them.
+    /// Otherwise an unknown outcome takes precedence over a certain failure.
     pub(crate) async fn post(
         &self,
         to: &Destination,
@@ -139,7 +140,7 @@ impl Webhook {
                 }
                 Err(error) => (DeliveryFailure::Unknown, format_error_chain(&error.without_url())),
             };
-            warn!(%tenant, host = url.host_str(), why, "the webhook did not accept findings");
+            warn!(%tenant, host = url.host_str(), why, "cannot deliver findings: the webhook did not accept findings or did not respond");
             best = best.min(Err(failure));
         }
         best

@@ -104,7 +104,7 @@ impl Evaluator<'_> {
         Vector::new(all, self.budget)
     }
 
-    /// The samples of a range selector or a subquery.
+    /// Evaluates a range selector or a subquery. Returns its series, and the time windows over which a function will read them.
     pub(crate) fn windows(&self, expr: &Expr) -> Result<Windows, StatusError> {
         match expr.without_parens() {
             Expr::Range(selector, range_ms) => {

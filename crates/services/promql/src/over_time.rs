@@ -64,7 +64,8 @@ impl OverTime {
 #[derive(Debug)]
 pub(crate) struct Windows {
     pub(crate) series: Vec<RangeSeries>,
-    /// The end of the window for each evaluation time, or a single end that applies to all of them.
+    /// The end of the time window, such as the 5 minutes of `x[5m]`, for each evaluation time. With the `@` modifier, there is a single end
+    /// that applies to all evaluation times.
     pub(crate) ends: EvaluationTimes,
     pub(crate) range_ms: i64,
 }
@@ -105,7 +106,7 @@ impl Windows {
         Ok(any)
     }
 
-    /// The samples in the last window. An instant query has only that one.
+    /// Returns each series with only its samples in the last time window. An instant query has no other windows.
     pub(crate) fn last(&self) -> Vec<RangeSeries> {
         let within = |series: &RangeSeries| {
             let points = Window::over(series, self.range_ms).at(self.ends.last_ms());

@@ -23,10 +23,11 @@ pub const DEFAULT_LOOKBACK_MS: i64 = 300_000;
 const SUBQUERY_STEP_MS: i64 = 60_000;
 /// Maximum number of steps in a subquery.
 const SUBQUERY_STEPS_MAX: i64 = 110_000;
-/// The minimum number of time buckets into which a selector's samples should be summed. The storage reads one extra bucket at the start and
-/// discards it. With very few buckets, up to half of the read would be wasted.
+/// The minimum number of time buckets into which a selector's samples should be summed. The storage reads one extra bucket at the start,
+/// and discards it. If the query had only one bucket, half of the read would be wasted.
 const BUCKETS_MIN: i64 = 8;
-/// Maximum number of parts into which a time bucket is split, in order to get [`BUCKETS_MIN`] buckets.
+/// The maximum factor by which the time buckets for summing samples are made narrower, so that a query has at least [`BUCKETS_MIN`] of
+/// them.
 const BUCKET_PARTS_MAX: i64 = 16;
 
 /// The read plan of a query: the times, windows and labels that each selector and subquery needs.
@@ -42,12 +43,13 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug)]
 pub(crate) struct SelectorPlan {
     pub(crate) selector: VectorSelector,
-    /// The times at which the selector is evaluated, with `offset` and `@` applied. If there is only one, it is used for every evaluation
-    /// time of the query.
+    /// The times at which the selector is evaluated, with `offset` and `@` applied. `@` leaves a single time, whose result is used at every
+    /// evaluation time of the query.
     pub(crate) times: EvaluationTimes,
-    /// The window before each time: the selector reads the samples in `(time - window, time]`.
+    /// How far back from each evaluation time the selector reads. It reads the samples in `(time - window_ms, time]`.
     pub(crate) window_ms: i64,
-    /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
+    /// The width of the time buckets into which samples are summed, or `None` if they are not summed. The last bucket ends at the last
+    /// evaluation time.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelProjection,
     pub(crate) usage: SampleUsage,
@@ -73,7 +75,8 @@ pub struct ValueKindRequirement {
     pub value_kind: ValueKind,
 }
 
-/// What a query does with the samples of a selector.
+/// How a PromQL query uses the samples of one selector, for example in `rate` or in a subquery. The storage uses this to decide what it
+/// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleUsage {
     /// Set if the samples are passed to a function that accepts only amounts (such as CPU time) or only states (such as memory in use).
@@ -91,8 +94,8 @@ impl SampleUsage {
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
-            // These functions turn amounts into amounts and states into states. So if an enclosing function requires one of the two, that
-            // also applies to their argument.
+            // These functions keep the kind of their values: an amount, such as CPU time, or a state, such as memory in use. So if an
+            // enclosing function requires one kind, their argument must have that kind too.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax
@@ -114,9 +117,10 @@ impl SampleUsage {
 /// The evaluation times of one subquery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SubqueryPlan {
-    /// The steps at which the inner expression is evaluated.
+    /// The times at which the subquery's inner expression is evaluated.
     pub(crate) inner: EvaluationTimes,
-    /// The end of the subquery's window for each evaluation time of the outer query, or a single end that applies to all of them.
+    /// The end of the subquery's time range for each evaluation time of the outer query. With the `@` modifier, there is a single end that
+    /// applies to all evaluation times.
     pub(crate) ends: EvaluationTimes,
     pub(crate) range_ms: i64,
 }
@@ -253,16 +257,16 @@ impl Planner {
     fn subquery(&mut self, subquery: &Subquery, steps: EvaluationTimes, usage: SampleUsage) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
-        // A subquery is evaluated at the multiples of its step, counted from the Unix epoch. Start at the first multiple after the first
-        // window's exclusive start.
+        // A subquery is evaluated at the multiples of its step, counted from the Unix epoch. Its time range excludes the start, so begin
+        // with the first multiple after that start.
         let start = ((ends.start - subquery.range_ms).div_euclid(step) + 1) * step;
         if (ends.last_ms() - start) / step > SUBQUERY_STEPS_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "a subquery has more than {SUBQUERY_STEPS_MAX} steps: use a larger step, as in [1d:5m], or a shorter range"
+                "a subquery has more than {SUBQUERY_STEPS_MAX} steps, which is the limit: use a larger step, as in [1d:5m], or a shorter range"
             )));
         }
-        // If no multiple of the step falls within the windows, evaluate the subquery once after them. That time is outside every window, so
-        // the result is still empty.
+        // The subquery's time range may contain no multiple of its step. At least one evaluation time is required, so use the next
+        // multiple. It is after the range, so the result is still empty.
         let inner = EvaluationTimes::new(start, ends.last_ms().max(start), step);
         if let Some(slot) = self.subqueries.get_mut(subquery.id) {
             *slot = Some(SubqueryPlan { inner, ends, range_ms: subquery.range_ms });

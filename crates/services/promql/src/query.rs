@@ -29,7 +29,8 @@ pub struct QueryRequest {
     pub samples_max: usize,
     /// Maximum length of a `[range]` in milliseconds. 0 = no limit.
     pub range_ms_max: i64,
-    /// If true, the storage may add up samples in advance if the query adds them up anyway. This changes only floating-point rounding.
+    /// Whether the storage may add up samples before it returns them, where the query would add them up anyway. This changes only
+    /// floating-point rounding.
     pub push_down: bool,
 }
 
@@ -56,27 +57,27 @@ pub struct InstantSample {
     pub time_ms: Option<i64>,
 }
 
-/// Evaluates a query and writes the result in the format of Prometheus' HTTP API, with at most `limit` series.
+/// Evaluates a query and writes the result in the format of Prometheus' HTTP API, with at most `series_max` series.
 #[boxed]
 pub async fn evaluate_to_json(
     source: &dyn SeriesSource,
-    question: QueryRequest,
-    limit: usize,
+    request: QueryRequest,
+    series_max: usize,
 ) -> Result<PrometheusResponseData, StatusError> {
-    execute(source, question, move |evaluated| evaluated.document(limit)).await
+    execute(source, request, move |evaluated| evaluated.document(series_max)).await
 }
 
 /// Evaluates an instant query and returns the elements of its result.
 #[boxed]
 pub async fn evaluate_instant_query(
     source: &dyn SeriesSource,
-    question: QueryRequest,
+    request: QueryRequest,
 ) -> Result<Vec<InstantSample>, StatusError> {
-    let kind = question.query.root.kind();
+    let kind = request.query.root.kind();
     if kind != Kind::Vector {
         return Err(StatusError::invalid_argument(format!("expected type instant vector, got {}", kind.name())));
     }
-    execute_with(source, question, samples_of).await
+    execute_with(source, request, samples_of).await
 }
 
 /// Evaluates an instant query. If the query is a plain selector, each element keeps the time of its sample.
@@ -158,7 +159,7 @@ fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
         return Ok(());
     }
     Err(StatusError::invalid_argument(format!(
-        "a range of the query is longer than the limit (max_query_length, actual: {}, limit: {}): shorten it",
+        "a range in square brackets, such as [5m], is longer than the limit (max_query_length, actual: {}, limit: {}): shorten it",
         DurationMsDisplay(longest),
         DurationMsDisplay(range_ms_max)
     )))

@@ -21,7 +21,7 @@ pub struct SampleLoadRequest {
     pub until: i64,
     /// Width in milliseconds of the time buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
     pub bucket_ms: i64,
-    /// The ends of the windows that the query evaluates. The first window starts at `after`.
+    /// The ends of the time windows that the query evaluates, such as the 5 minutes of `x[5m]`. The first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
     pub usage: SampleUsage,

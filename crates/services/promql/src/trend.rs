@@ -5,8 +5,8 @@ use flamelake_model::StatusError;
 use crate::over_time::{Windows, sum};
 use crate::values::{Budget, EvaluationTimes, TimedValue, Vector};
 
-/// `delta` extrapolates to the edge of its window only if a sample is near that edge. Near means closer than this many times the average
-/// interval between samples.
+/// How near to the edge of its time window a sample must be for `delta` to extrapolate to that edge. The unit is the average interval
+/// between samples. With samples every 10 seconds, the limit is 11 seconds.
 const NEAR_EDGE: f64 = 1.1;
 
 /// A function that needs at least two samples in its window.

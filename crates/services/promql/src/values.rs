@@ -26,15 +26,15 @@ pub struct EvaluationTimes {
 }
 
 impl EvaluationTimes {
-    /// Creates a single evaluation time, as for an instant query. `at` is in Unix milliseconds.
-    pub fn single(at: i64) -> Self {
-        Self { start: at, step: 1, count: 1 }
+    /// Creates a single evaluation time, as for an instant query. `time_ms` is in Unix milliseconds.
+    pub fn single(time_ms: i64) -> Self {
+        Self { start: time_ms, step: 1, count: 1 }
     }
 
-    /// Creates evaluation times that are `step` milliseconds apart, from `start` up to and including `end`.
-    pub fn new(start: i64, end: i64, step: i64) -> Self {
-        let count = usize::try_from((end - start) / step.max(1)).unwrap_or_default() + 1;
-        Self { start, step: step.max(1), count }
+    /// Creates evaluation times that are `step_ms` milliseconds apart, from `start_ms` up to and including `end_ms`.
+    pub fn new(start_ms: i64, end_ms: i64, step_ms: i64) -> Self {
+        let count = usize::try_from((end_ms - start_ms) / step_ms.max(1)).unwrap_or_default() + 1;
+        Self { start: start_ms, step: step_ms.max(1), count }
     }
 
     pub(crate) fn at(&self, index: usize) -> i64 {
@@ -108,27 +108,27 @@ pub enum WindowPointRule {
     /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistence`] says in which time windows the series counts as
     /// existing.
     Filled(SeriesExistence),
-    /// Each point is already the total of the whole window that ends at its time. The storage may return this only for
-    /// [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
+    /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
+    /// if the selector is the argument of `rate`. See [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
     WindowAmounts,
 }
 
-/// Determines in which time windows a series counts as existing, after its gaps were filled with zeros. This depends only on the content of
-/// each window, so that instant and range queries agree.
+/// Says in which time windows a series exists, after the storage has filled its gaps with zeros. The answer for a window depends only on
+/// the samples in that window. Instant and range queries therefore give the same result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SeriesExistence {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
-    /// If set, the series also exists in every window that contains none of these sorted times. This is used for a series of zeros that
-    /// should appear only while its process has no other samples.
+    /// Sorted timestamps for a second rule: if set, the series also exists in every time window that contains none of them. This lets a
+    /// series of zeros appear only while its process has no other samples.
     pub unless: Option<Arc<[i64]>>,
 }
 
 impl SeriesExistence {
-    /// Whether the series exists in the window `(after, until]`.
-    pub fn exists_in_window(&self, after: i64, until: i64) -> bool {
-        let any = |times: &[i64]| times.get(times.partition_point(|at| *at <= after)).is_some_and(|at| *at <= until);
+    /// Whether the series exists in the window `(after_ms, until_ms]`.
+    pub fn exists_in_window(&self, after_ms: i64, until_ms: i64) -> bool {
+        let any = |times: &[i64]| times.get(times.partition_point(|at| *at <= after_ms)).is_some_and(|at| *at <= until_ms);
         any(&self.observed) || self.unless.as_deref().is_some_and(|times| !any(times))
     }
 }
@@ -180,7 +180,7 @@ pub(crate) struct VectorBuilder<'a> {
 }
 
 impl<'a> VectorBuilder<'a> {
-    /// Creates a builder for `count` steps.
+    /// Creates a builder for series with `count` evaluation times.
     pub(crate) fn new(count: usize, budget: &'a Budget) -> Self {
         let charge = Charge { amount: 0, held: Rc::clone(&budget.held) };
         Self { count, budget, charge, series: Vec::new(), indices: HashMap::new() }
@@ -197,12 +197,12 @@ impl<'a> VectorBuilder<'a> {
         Ok(index)
     }
 
-    /// Sets a value and returns the previous one.
+    /// Sets the value of the series `index` at the evaluation time with the index `at`. Returns the previous value.
     pub(crate) fn set(&mut self, index: usize, at: usize, value: f64) -> Option<f64> {
         self.series.get_mut(index)?.values.get_mut(at)?.replace(value)
     }
 
-    /// Adds to a value. A missing value counts as 0.
+    /// Adds `value` to the series `index` at the evaluation time with the index `at`. A missing value counts as 0.
     pub(crate) fn add(&mut self, index: usize, at: usize, value: f64) {
         if let Some(slot) = self.series.get_mut(index).and_then(|series| series.values.get_mut(at)) {
             *slot = Some(slot.unwrap_or_default() + value);
@@ -274,7 +274,7 @@ impl Budget {
             return Ok(());
         }
         Err(StatusError::resource_exhausted(format!(
-            "the query writes more than {LABEL_BYTES_MAX} bytes of labels: aggregate before label_replace() or label_join()"
+            "the query creates more than {LABEL_BYTES_MAX} bytes of labels, which is the limit: aggregate before label_replace() or label_join()"
         )))
     }
 
@@ -290,13 +290,13 @@ impl Budget {
     }
 }
 
-/// Fails with `resource_exhausted` if `count` exceeds `max`, the value of `querier.promql-samples-max`.
-pub fn check_sample_limit(count: usize, max: usize) -> Result<(), StatusError> {
-    if count <= max {
+/// Fails with `resource_exhausted` if `sample_count` exceeds `samples_max`, the value of `querier.promql-samples-max`.
+pub fn check_sample_limit(sample_count: usize, samples_max: usize) -> Result<(), StatusError> {
+    if sample_count <= samples_max {
         return Ok(());
     }
     Err(StatusError::resource_exhausted(format!(
-        "query processing would load too many samples into memory: more than {max} (querier.promql-samples-max): add matchers, \
+        "query processing would load too many samples into memory: more than {samples_max} (querier.promql-samples-max): add matchers, \
          shorten the range, use a larger step or sum by fewer labels"
     )))
 }

@@ -27,7 +27,7 @@ pub(crate) struct Evaluator {
     /// The label that names the tenant; empty for no label.
     pub(crate) tenant_label: String,
     pub(crate) series_max: usize,
-    /// The timeout for one rule in one window.
+    /// The timeout for evaluating one rule over one `recording-rules.interval`.
     pub(crate) timeout: Duration,
 }
 
@@ -37,8 +37,8 @@ impl fmt::Debug for Evaluator {
     }
 }
 
-/// Tracks failed evaluations: the number of attempts at the current time window, and the rules that were skipped in the previous one. If
-/// those rules fail again, they are skipped without retries.
+/// Tracks failed evaluations of a tenant's recording rules. It counts the attempts to evaluate the current time window. It also lists the
+/// rules that were skipped in the previous window, which get no retries if they fail again.
 #[derive(Debug, Default)]
 pub(crate) struct RetryState {
     attempts: u32,
@@ -71,7 +71,7 @@ impl Evaluator {
             match outcome {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(error) if works && (retries.attempts >= ATTEMPTS_MAX || retries.given_up.contains(&rule.id)) => {
-                    tracing::warn!(%tenant, rule = rule.id, %error, "skipping a failing recording rule for this window, so that the tenant's other rules can continue");
+                    tracing::warn!(%tenant, rule = rule.id, %error, "skipping a failing recording rule for this evaluation interval, so that the tenant's other rules can continue");
                     outcomes.push(failed(&rule, error.to_string()));
                     given_up.insert(rule.id);
                 }
@@ -84,8 +84,8 @@ impl Evaluator {
         Ok(Window { start_ms, end_ms, rules, ended: Vec::new() })
     }
 
-    /// Evaluates one rule. Transient failures are returned as errors, and permanent ones as a failed outcome. With `accept_gaps`, an answer
-    /// that excludes some data is accepted.
+    /// Evaluates one rule for one time window. A transient failure is returned as an error, and a permanent one as a failed `RuleOutcome`.
+    /// If `accept_gaps` is true, a query result is used even if some data could not be read.
     async fn rule(
         &self,
         tenant: &TenantId,

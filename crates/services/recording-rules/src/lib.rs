@@ -43,14 +43,14 @@ const WHAT: &str = "recording rules";
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Decides whether this process evaluates a tenant's rules. If two processes both own a tenant, work is duplicated but the values stay
-/// correct.
+/// Decides whether this process is responsible for evaluating a tenant's recording rules. If two processes both evaluate them, work is
+/// duplicated but the values stay correct.
 pub trait RuleOwnership: fmt::Debug + Send + Sync {
     /// Whether this process should evaluate the tenant's rules now. It is called before each time window is evaluated.
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The implementation for a single server, which evaluates the rules of all tenants.
+/// The [`RuleOwnership`] of a server that runs alone. It evaluates the recording rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnsAllRules;
 
@@ -65,7 +65,7 @@ impl RuleOwnership for OwnsAllRules {
 pub struct RecordingRulesDeps {
     /// Answers the queries of rules.
     pub querier: Arc<dyn WindowTotalsReader>,
-    /// The bucket that stores rules and evaluated windows.
+    /// The bucket that stores the recording rules and their results.
     pub bucket: Bucket,
     /// Provides each tenant's maximum number of rules and its provisioned rules.
     pub limits: Arc<dyn LimitsSource>,

@@ -53,7 +53,8 @@ pub(crate) struct EncodedRequest<'a> {
     pub(crate) body: Bytes,
 }
 
-/// Encodes all samples and stale markers of a window as requests.
+/// Encodes the results of one time window as remote write requests. They hold all samples, and a stale marker for each series that has
+/// ended.
 pub(crate) fn encode_requests(window: &Window) -> impl Iterator<Item = EncodedRequest<'_>> {
     let of_rules = window.rules.iter().map(|outcome| {
         let series = outcome.series.iter().map(|series| (&series.labels, series.value as f64));

@@ -30,14 +30,14 @@ use crate::store::{CachedRules, RuleStore, RulesById};
 use crate::window::{NextStep, OpenSeries, RuleOutcome, Schedule, Window};
 use crate::{RecordingRulesDeps, RuleOwnership};
 
-/// The number of windows that are evaluated concurrently, across all tenants.
+/// The maximum number of tenants whose recording rules are evaluated at the same time.
 const WINDOWS_AT_ONCE: usize = 8;
 /// The timeout for evaluating one rule is half of `recording-rules.interval`, but at least this long.
 const EVALUATE_WITHIN_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Listing all tenants is expensive. If two listings in a row are equal, the result is reused for this many further searches for tenants
-/// with rules.
+/// How many times the list of all tenants is reused before the bucket is listed again, because that listing is expensive. The list is
+/// reused only after two listings in a row were equal.
 const LISTING_REUSES: u32 = 3;
 
 /// The last listing of all tenants that have data.
@@ -68,11 +68,13 @@ pub(crate) struct Ruler {
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
     place: DocumentStateId,
-    /// The end of the newest completed time window, or `None` if the tenant has none yet. The other fields describe the newest stored
-    /// window. That can be an earlier one, because empty windows are not stored.
+    /// The end of the newest time window whose evaluation is complete, or `None` if the tenant has none yet.
+    ///
+    /// The other fields describe the newest window whose results were stored. That can be an earlier window, because empty results are not
+    /// stored.
     end_ms: Option<i64>,
     start_ms: i64,
-    /// The ids of the rules that have an outcome in the window.
+    /// The ids of the recording rules that were evaluated for the newest stored time window.
     rules: BTreeSet<String>,
     open_series: Arc<OpenSeries>,
     /// Whether `end_ms` may be outdated. A process may have evaluated later time windows and not stored them, because they were empty.
@@ -86,15 +88,15 @@ impl DeliveredWindow {
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
     }
 
-    /// Whether the stored time window and `ids` have the same rules from the configuration. Rules that were created through the API are
-    /// ignored.
+    /// Whether the rules from the configuration among `ids` are exactly those that the newest stored results list. Rules that were created
+    /// through the API are ignored.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
         let stored = self.rules.iter().map(String::as_str).filter(|id| is_configured_rule_id(id));
         ids.filter(|id| is_configured_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
     }
 }
 
-/// The state that a tenant's task keeps between windows.
+/// The state that the task for one tenant keeps from one evaluation of the recording rules to the next.
 #[derive(Debug, Default)]
 struct Progress {
     delivered: Option<DeliveredWindow>,
@@ -107,7 +109,7 @@ struct Progress {
     silence: Option<Silence>,
 }
 
-/// Why a window could not be completed.
+/// Why the recording rules could not be evaluated for a time window, or why their results could not be stored or sent.
 #[derive(Debug, thiserror::Error)]
 enum StepError {
     #[error(transparent)]
@@ -206,7 +208,7 @@ impl Ruler {
                     self.metrics.retries.inc();
                     progress.failures += 1;
                     let pause = pause_after(&error, progress.failures);
-                    warn!(%tenant, %error, failures = progress.failures, ?pause, "cannot evaluate or send a window of recording rules; will retry");
+                    warn!(%tenant, %error, failures = progress.failures, ?pause, "cannot evaluate the recording rules for one interval, or cannot send their results; will retry");
                     pause
                 }
             };
@@ -227,7 +229,8 @@ impl Ruler {
             return Ok(pause);
         }
         let rules = self.rules(tenant, &delivered, progress).await?;
-        // After the last rule is deleted, one more window is needed to mark its series as stale.
+        // After the tenant's last rule is deleted, evaluate one more time window. That window tells Prometheus that the rule's series have
+        // ended, by sending stale markers.
         let to_end = delivered.end_ms.filter(|end_ms| {
             !delivered.open_series.is_empty() && self.schedule.is_within_catch_up(*end_ms, self.now_ms())
         });
@@ -249,7 +252,7 @@ impl Ruler {
         if skipped_ms > 0 && !delivered.may_be_behind {
             let windows = skipped_ms / self.schedule.interval_ms;
             self.metrics.skipped_windows.inc_by(u64::try_from(windows).unwrap_or_default());
-            warn!(%tenant, windows, "skipping windows of recording rules that are older than recording-rules.catch-up");
+            warn!(%tenant, windows, "recording rules are not evaluated for missed intervals that are older than recording-rules.catch-up; their metrics will have a gap");
         }
         let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end_ms).collect();
         let window = {
@@ -259,8 +262,8 @@ impl Ruler {
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
-        // An empty time window is normally not stored. Store it if the rules from the configuration have changed. After a restart, such a
-        // rule catches up only if the newest stored window lists it.
+        // A time window without results is normally not stored. Store it anyway if the rules from the configuration have changed. After a
+        // restart, missed windows are evaluated for such a rule only if the newest stored window lists the rule.
         let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
         if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);
@@ -291,8 +294,10 @@ impl Ruler {
         wait.clamp(Duration::from_millis(1), self.interval)
     }
 
-    /// Loads the stored rules, and adds the rules from the configuration, which have no creation time. If the newest stored time window
-    /// lists such a rule, the rule applies from that window's start. Otherwise it applies from when this process first saw it.
+    /// Loads the stored recording rules, and adds the rules from the configuration.
+    ///
+    /// A rule from the configuration has no creation time, so this function chooses one. If the newest stored results list the rule, it is
+    /// the start of their time window. Otherwise it is the time at which this process first saw the rule.
     async fn rules(
         &self,
         tenant: &TenantId,
@@ -322,7 +327,7 @@ impl Ruler {
             self.send(tenant, &window).await?;
         } else if is_retry {
             self.metrics.skipped_windows.inc();
-            warn!(%tenant, "dropping a window of recording rules that could not be sent within recording-rules.catch-up");
+            warn!(%tenant, "dropping the results of recording rules for one interval, because they could not be sent within recording-rules.catch-up");
         }
         let delivered = DeliveredWindow::from_window(place, &window);
         Ok(DeliveredWindow { may_be_behind: delivered.open_series.is_empty(), ..delivered })

@@ -32,7 +32,8 @@ pub(crate) struct CachedRules {
     read_at: Duration,
 }
 
-/// The rules and windows of all tenants, as numbered documents in the bucket.
+/// Stores the recording rules of all tenants, and their results, in the bucket. Each change is written as a new numbered version of a
+/// document.
 #[derive(Clone, Debug)]
 pub(crate) struct RuleStore {
     rules: NumberedDocument<RulesDocument>,
@@ -74,7 +75,8 @@ impl RuleStore {
         tenant: &TenantId,
         change: impl Fn(&mut RulesById) -> Result<(), StatusError>,
     ) -> Result<(), StatusError> {
-        // Write the marker before the rule, so that a tenant with rules is always discovered.
+        // First write the empty object that marks the tenant as having rules. The evaluation finds tenants by these objects, so a stored
+        // rule is never overlooked.
         let marked = self.rules.bucket().put(&format!("{TENANTS}{tenant}"), Bytes::new()).await;
         marked.map_err(|error| StatusError::from_coded(&error))?;
         self.rules.edit_in_place(tenant, |all| change(&mut all.rules)).await

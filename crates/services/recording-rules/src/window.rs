@@ -45,12 +45,13 @@ impl Window {
         self
     }
 
-    /// Whether the window has no value, no stale marker and no failure.
+    /// Whether no rule has produced a value or failed in this time window, and no series has ended.
     pub(crate) fn is_empty(&self) -> bool {
         self.ended.is_empty() && self.rules.iter().all(|outcome| outcome.series.is_empty() && outcome.failed.is_none())
     }
 
-    /// The series for which the next window must have a value or a stale marker.
+    /// Returns the series that Prometheus still considers active. In the next time window, each must get either a value or a stale marker,
+    /// which ends the series.
     pub(crate) fn open_series(&self) -> OpenSeries {
         let of = |outcome: &RuleOutcome| {
             let labels = outcome.series.iter().map(|series| &series.labels).chain(&outcome.waiting);
@@ -89,7 +90,7 @@ pub(crate) struct Schedule {
     pub(crate) catch_up_ms: i64,
 }
 
-/// The next action for a tenant.
+/// What the task that evaluates a tenant's recording rules should do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextStep {
     /// Evaluate the time window `span` now. The `skipped_ms` milliseconds before it are skipped, because they are older than
@@ -125,7 +126,7 @@ impl Schedule {
         end_ms >= self.floor(now_ms.saturating_sub(self.delay_ms).saturating_sub(self.catch_up_ms))
     }
 
-    /// The end of the newest window that is due.
+    /// Returns the end of the newest time window that can be evaluated, because `recording-rules.delay` has passed since it ended.
     pub(crate) fn newest_due_ms(&self, now_ms: i64) -> i64 {
         self.floor(now_ms.saturating_sub(self.delay_ms))
     }

@@ -71,12 +71,12 @@ impl AdHocProfiles {
         bucket: Bucket,
         clock: SharedClock,
         limits: Arc<dyn LimitsSource>,
-        formats: Arc<AdHocFileConverter>,
+        file_converter: Arc<AdHocFileConverter>,
     ) -> Self {
-        Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats, clock }
+        Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats: file_converter, clock }
     }
 
-    /// The methods on the public port.
+    /// Returns the RPC methods of the service for ad hoc profiles, to be served on the public port.
     pub fn rpc_routes(&self) -> RpcRouter {
         const UPLOAD: &str = "/adhocprofiles.v1.AdHocProfileService/Upload";
         let upload = self.clone();

@@ -147,7 +147,8 @@ impl AsyncQueries {
                 "asynchronous queries are disabled for this tenant (query-frontend.max-async-query-concurrency is 0): send the query without `async`",
             ));
         }
-        // Check this process's count first, which needs no request to the bucket. `admit` then checks the count of all processes.
+        // First check the limit against the tenant's running queries in this process, which needs no request to the bucket. `admit` then
+        // checks it against the queries of all processes.
         let slot = self.shared.slots.acquire(tenant, max).ok_or_else(|| too_many(max))?;
         let id = self.shared.store.begin(tenant).await?;
         if let Err(refused) = self.admit(tenant, max).await {
@@ -200,7 +201,8 @@ impl AsyncQueries {
         }
         info!(%tenant, %id, "marking an asynchronous query as failed, because its querier stopped sending heartbeats");
         store.end(tenant, &id, Outcome::Failure { error: GONE.to_owned() }).await?;
-        // Read the outcome back, because the query may have finished and written its result first.
+        // Read the stored outcome instead of returning the failure. The query may have finished and stored its result just before the
+        // failure was written.
         Ok(outcome_response(&id, store.outcome(tenant, &id).await?.ok_or_else(missing)?))
     }
 
@@ -228,7 +230,7 @@ impl StacktraceMerger for AsyncQueries {
         let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, request).await };
         let [tenant] = tenants else {
             return Err(StatusError::invalid_argument(format!(
-                "an asynchronous query requires exactly one tenant, but the request names {}",
+                "an asynchronous query requires exactly one tenant, but the request names {} tenants",
                 tenants.len()
             )));
         };

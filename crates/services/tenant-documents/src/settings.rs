@@ -46,12 +46,12 @@ pub struct TenantSettingsService {
 
 impl TenantSettingsService {
     /// Creates the service, which stores settings in `bucket`.
-    pub fn new(bucket: Bucket, clock: SharedClock, lives: TenantLives) -> Self {
+    pub fn new(bucket: Bucket, clock: SharedClock, tenant_lives: TenantLives) -> Self {
         Self {
             store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"),
             clock,
             corrections: Arc::default(),
-            lives,
+            lives: tenant_lives,
         }
     }
 

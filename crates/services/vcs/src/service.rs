@@ -1,5 +1,5 @@
-//! Implements `vcs.v1.VCSService` on the public port. It opens and issues sessions, calls GitHub, and converts the results to response
-//! messages.
+//! Implements `vcs.v1.VCSService` on the public port. It decrypts and issues the users' session cookies, calls GitHub, and converts the
+//! results to response messages.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -25,11 +25,11 @@ impl TimePeriod {
     /// The unbounded period, which contains every timestamp.
     pub const ALWAYS: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
 
-    /// Splits the whole timeline into consecutive periods. Each timestamp in `cuts`, which must be ascending, begins a
+    /// Splits the whole timeline into consecutive periods. Each timestamp in `period_starts_ns`, which must be ascending, begins a
     /// new period.
-    pub fn split_timeline_at(cuts: &[i64]) -> Vec<Self> {
-        let lasts = cuts.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
-        [i64::MIN].iter().chain(cuts).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
+    pub fn split_timeline_at(period_starts_ns: &[i64]) -> Vec<Self> {
+        let lasts = period_starts_ns.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
+        [i64::MIN].iter().chain(period_starts_ns).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
     }
 
     /// Whether the period is unbounded, and so contains every timestamp.
@@ -62,9 +62,9 @@ pub struct LogRange {
 }
 
 impl LogRange {
-    /// Creates a range with all rows of the segments `from < seq <= to`, regardless of their timestamps.
-    pub fn new(log: impl Into<String>, from: u64, to: u64) -> Self {
-        Self { log: log.into(), from, to, period: TimePeriod::ALWAYS }
+    /// Creates a range with all rows of the segments `after_segment < seq <= last_segment`, regardless of their timestamps.
+    pub fn new(log_name: impl Into<String>, after_segment: u64, last_segment: u64) -> Self {
+        Self { log: log_name.into(), from: after_segment, to: last_segment, period: TimePeriod::ALWAYS }
     }
 
     /// Whether the two ranges have rows in common.
@@ -80,16 +80,16 @@ impl LogRange {
         Some(Self { period: self.period.intersect(period)?, ..self.clone() })
     }
 
-    /// Returns the parts of the range that are outside `hole`.
-    pub fn without(self, hole: &Self) -> Vec<Self> {
-        if !self.overlaps(hole) {
+    /// Returns the parts of the range that are outside `excluded`.
+    pub fn without(self, excluded: &Self) -> Vec<Self> {
+        if !self.overlaps(excluded) {
             return vec![self];
         }
-        // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `hole` leaves up to four parts.
+        // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `excluded` leaves up to four parts.
         // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
-        let common = Self { from: hole.from.max(self.from), to: hole.to.min(self.to), ..self.clone() };
-        let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
-        let later = hole.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
+        let common = Self { from: excluded.from.max(self.from), to: excluded.to.min(self.to), ..self.clone() };
+        let earlier = excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
+        let later = excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
         let other_times = earlier.into_iter().chain(later).filter_map(|period| common.restrict_to_period(period));
         let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
@@ -119,8 +119,10 @@ impl LogRange {
     }
 }
 
-/// The ranges of write-ahead logs that a block covers. Clones share one allocation. That saves memory, because a time window that is split
-/// by service into several blocks (shards) has the same ranges in each.
+/// The ranges of write-ahead logs whose rows a block holds.
+///
+/// Clones share one allocation. That saves memory when the data of one time range is split by service into several blocks, because those
+/// blocks all have the same log ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRanges(Arc<[LogRange]>);
 

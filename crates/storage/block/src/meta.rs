@@ -83,8 +83,8 @@ pub struct PartitionRowRanges {
     /// resolution.
     #[serde(default, skip_serializing_if = "is_default")]
     pub push_sections: [u32; 8],
-    /// The time interval of the shortest rollups (precomputed sums of samples) in the table `service_rollups`, in seconds. It is 0 if the
-    /// partition has no such rollups.
+    /// The length in seconds of the shortest time interval for which the table `service_rollups` has precomputed sums of this partition. It
+    /// is 0 if that table has none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub service_step_s: u32,
 }
@@ -170,7 +170,8 @@ pub struct BlockMeta {
     /// Whether the merge that produced this block divided its input rows among several blocks, by service or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
-    /// Whether the block has the precomputed [sums](crate::sums) for every partition that is large enough to benefit.
+    /// Whether the block has [precomputed sums over whole services](crate::sums), which speed up queries of long time ranges. Partitions
+    /// with too few profiles do not get them, even if this is true.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_sums: bool,
     /// Whether the block's rows are hourly sums instead of individual profiles.
@@ -197,10 +198,10 @@ pub struct BlockMeta {
 #[derive(Debug, thiserror::Error)]
 pub enum MetaError {
     /// The file is truncated or was modified.
-    #[error("the file is truncated or was modified: its checksum differs")]
+    #[error("the file is truncated or was modified: its checksum differs from the recorded value")]
     Checksum,
     /// The JSON is invalid or lacks the expected fields.
-    #[error("invalid JSON: {0}")]
+    #[error("the block metadata is invalid JSON: {0}")]
     Json(#[from] serde_json::Error),
     /// The file was written by a newer version of Flamelake.
     #[error(
@@ -230,8 +231,8 @@ impl BlockMeta {
         add_checksum_to_json(&serde_json::to_vec(self).expect("strings, numbers and lists always serialise"))
     }
 
-    /// Serialises the metadata as `block.json`, with a copy of the footers of the larger files, which saves readers a round trip. `files`
-    /// has the name and content of each file; the tail of the content is enough.
+    /// Serialises the metadata as `block.json`, and embeds a copy of the Parquet footers of the larger files. That saves readers a round
+    /// trip. `files` has the name and content of each file. The end of the content is enough, as long as it includes the footer.
     pub(crate) fn to_json_with_footers(&self, files: &[(String, Bytes)]) -> Vec<u8> {
         #[derive(Serialize)]
         struct WithFooters<'a> {
@@ -264,7 +265,7 @@ impl BlockMeta {
             let length = self.file(&name).and_then(|file| file.bytes.checked_sub(file.footer_start));
             match BASE64.decode(text) {
                 Ok(footer) if Some(footer.len() as u64) == length => Ok((name, Bytes::from(footer))),
-                _ => Err(format!("the embedded footer of {name} is not valid Base64 or has the wrong size")),
+                _ => Err(format!("the copy of the Parquet footer of {name} in block.json is not valid Base64 or has the wrong size")),
             }
         };
         footers.into_iter().map(decode).collect()
@@ -287,17 +288,17 @@ impl BlockMeta {
         Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
     }
 
-    /// Whether the label `name` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
+    /// Whether the label `label` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
     /// series without the label may still contain profiles that had it.
-    pub fn may_lack_label(&self, name: &str) -> bool {
+    pub fn may_lack_label(&self, label: &str) -> bool {
         self.is_hourly
-            && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&name)
-            && ![label_name::HOURLY_SUM_WEIGHT, label_name::TENANT_ID].contains(&name)
-            && !self.hourly_labels.iter().flatten().any(|kept| kept == name)
+            && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
+            && ![label_name::HOURLY_SUM_WEIGHT, label_name::TENANT_ID].contains(&label)
+            && !self.hourly_labels.iter().flatten().any(|kept| kept == label)
     }
 
-    /// Like [`may_lack_label`](Self::may_lack_label) for the label that `matcher` tests. It is false if the matcher accepts every value,
-    /// because a dropped label then makes no difference.
+    /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
+    /// for the matcher `=~".*"`, which matches whether or not the label exists. See [`may_lack_label`](Self::may_lack_label).
     pub fn may_lack_label_of_matcher(&self, matcher: &Matcher) -> bool {
         self.may_lack_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }

@@ -107,8 +107,8 @@ pub struct BlockReader {
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
     /// The cached data of each partition, indexed by the partition's number.
     partitions: Vec<PartitionCache>,
-    /// The memory of all cached data in bytes, except for the cache `pieces`. `kept_sample_bytes` is the part of this memory that holds
-    /// samples.
+    /// The size in bytes of all cached data, except for the samples of individual profiles in `pieces`. `kept_sample_bytes` is the part of
+    /// this size that holds samples.
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
@@ -182,9 +182,10 @@ impl BlockReader {
         })
     }
 
-    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries. Up to three quarters hold all samples
-    /// of some profile types. The rest holds the individual profiles and precomputed sums that [`summed`](Self::summed) has read most
-    /// recently.
+    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries.
+    ///
+    /// Up to three quarters of the cache hold profile types whose samples are cached completely. The rest holds the individual profiles and
+    /// precomputed sums that [`read_summed_samples`](Self::read_summed_samples) has read most recently.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
@@ -205,27 +206,27 @@ impl BlockReader {
 
     /// Returns the series of a partition, sorted by labels. They are decoded once and cached.
     #[boxed]
-    pub async fn series(&self, part: u16) -> Result<Arc<[SeriesEntry]>, ReadError> {
-        Ok(Arc::clone(&self.series_index(part).await?.entries))
+    pub async fn series(&self, partition_number: u16) -> Result<Arc<[SeriesEntry]>, ReadError> {
+        Ok(Arc::clone(&self.series_index(partition_number).await?.entries))
     }
 
     /// Whether the series of a partition are cached, so that [`series`](Self::series) sends no request.
-    pub fn are_series_cached(&self, part: u16) -> bool {
-        self.kept(part).is_ok_and(|kept| kept.series.initialized())
+    pub fn are_series_cached(&self, partition_number: u16) -> bool {
+        self.kept(partition_number).is_ok_and(|kept| kept.series.initialized())
     }
 
-    /// Calls `sink(series, rows)` with the profiles of each series within `[from, to]`. The sample ranges in the rows are internal to the
-    /// block and meaningless to the caller.
+    /// Calls `sink` once per requested series, with the index of the series and its profiles within `[from, to]`. A series without such
+    /// profiles is skipped. The row numbers of samples in each `ProfileRow` are internal to the block, so the caller must not use them.
     pub async fn profiles(
         &self,
-        part: u16,
-        series: &[u32],
+        partition_number: u16,
+        series_indexes: &[u32],
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn FnMut(u32, &[ProfileRow]) + Send),
     ) -> Result<(), ReadError> {
-        let index = self.index(part).await?;
-        for series in series {
+        let index = self.index(partition_number).await?;
+        for series in series_indexes {
             let rows = index.profiles(*series, from, to);
             if !rows.is_empty() {
                 sink(*series, rows);
@@ -234,34 +235,35 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Passes the samples of some series within `[from, to]` to `sink`, in batches. Each batch holds exactly the samples of its profiles.
+    /// Passes the samples of the requested series within `[from, to]` to `sink`, in batches. A batch holds all samples of the profiles that
+    /// it lists, and no others.
     pub async fn samples(
         &self,
-        part: u16,
-        series: &[u32],
+        partition_number: u16,
+        series_indexes: &[u32],
         from: TimestampNs,
         to: TimestampNs,
         columns: SampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        let index = self.index(part).await?;
-        let wanted = pieces(index, series, from, to);
+        let index = self.index(partition_number).await?;
+        let wanted = pieces(index, series_indexes, from, to);
         if wanted.is_empty() {
             return Ok(());
         }
         if columns == SampleColumns::default() {
-            return self.emit_samples(part, index, &wanted, sink).await;
+            return self.emit_samples(partition_number, index, &wanted, sink).await;
         }
         for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
-            self.read_batch(part, Table::Samples, Some(index), &batch, columns, sink).await?;
+            self.read_batch(partition_number, Table::Samples, Some(index), &batch, columns, sink).await?;
         }
         Ok(())
     }
 
     /// Whether the samples of a partition may have span or trace ids.
     #[boxed]
-    pub async fn may_have_span_or_trace_ids(&self, part: u16) -> Result<bool, ReadError> {
-        let rows = self.rows(part, Table::Samples)?;
+    pub async fn may_have_span_or_trace_ids(&self, partition_number: u16) -> Result<bool, ReadError> {
+        let rows = self.rows(partition_number, Table::Samples)?;
         if rows.is_empty() {
             return Ok(false);
         }
@@ -271,18 +273,18 @@ impl BlockReader {
 
     /// Returns the symbols of a partition. Each level of detail is decoded once and cached, unless the reader's cache is full.
     #[boxed]
-    pub async fn symbols(&self, part: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
-        let kept = self.kept(part)?;
+    pub async fn symbols(&self, partition_number: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
+        let kept = self.kept(partition_number)?;
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
         }
         let is_kept = detail == SymbolDetail::Functions && kept.trees.initialized();
         if !is_kept && self.memory_bytes() > self.kept_bytes_max {
-            return Ok(Arc::new(Box::pin(self.decode_symbols(part, detail)).await?));
+            return Ok(Arc::new(Box::pin(self.decode_symbols(partition_number, detail)).await?));
         }
         let symbols = match detail {
-            SymbolDetail::Functions => kept.functions.get_or_try_init(|| self.read_functions(part)).await?,
-            SymbolDetail::Locations => kept.locations.get_or_try_init(|| self.read_locations(part)).await?,
+            SymbolDetail::Functions => kept.functions.get_or_try_init(|| self.read_functions(partition_number)).await?,
+            SymbolDetail::Locations => kept.locations.get_or_try_init(|| self.read_locations(partition_number)).await?,
         };
         Ok(Arc::clone(symbols) as Arc<dyn SymbolSource>)
     }
@@ -292,10 +294,10 @@ impl BlockReader {
     #[boxed]
     pub async fn functions(
         &self,
-        part: u16,
+        partition_number: u16,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
     ) -> Result<(), ReadError> {
-        let rows = [self.rows(part, Table::Functions)?];
+        let rows = [self.rows(partition_number, Table::Functions)?];
         let columns = self.table(Table::Functions).await?.read(&["name", "filename"], &rows).await?;
         symbols::each_function(&columns, sink)
     }
@@ -307,8 +309,8 @@ impl BlockReader {
     }
 
     /// Drops the cached data of one partition. Meant for callers that scan a block once.
-    pub fn evict_partition(&mut self, part: u16) {
-        let Some(kept) = self.partitions.get_mut(part as usize).map(std::mem::take) else { return };
+    pub fn evict_partition(&mut self, partition_number: u16) {
+        let Some(kept) = self.partitions.get_mut(partition_number as usize).map(std::mem::take) else { return };
         let samples = kept.samples.memory_bytes() + kept.sums.memory_bytes();
         let location_table = kept
             .locations
@@ -509,8 +511,8 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads the samples of a batch, passes them to `sink`, and returns them. Each piece of the batch is a sequence of profiles of one
-    /// series. With an `index`, the stored values are multiplied by the scale factor of their series.
+    /// Reads the samples of the profiles in `batch`, passes them to `sink`, and returns them. Values are stored divided by a factor per
+    /// series. If `index` is given, they are multiplied by that factor again.
     async fn read_batch(
         &self,
         part: u16,
@@ -541,20 +543,20 @@ impl BlockReader {
 /// Checks the invariants that the reader relies on. The checksum shows only that the file has not changed since it was written.
 fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), String> {
     if meta.ulid != ulid || meta.tenant != tenant.as_str() {
-        return Err(format!("the metadata belongs to block {} of tenant {:?}", meta.ulid, meta.tenant));
+        return Err(format!("the metadata belongs to block {} of tenant {:?}, but is stored in the folder of another block or tenant", meta.ulid, meta.tenant));
     }
     for (at, partition) in meta.partitions.iter().enumerate() {
         if usize::from(partition.part) != at {
-            return Err(format!("the partition at index {at} is numbered {} instead of {at}", partition.part));
+            return Err(format!("the list of partitions in block.json is out of order: entry {at} has the partition number {} instead of {at}", partition.part));
         }
         if partition.tables.push_sections.into_iter().map(u64::from).sum::<u64>() != partition.tables.pushes.count {
-            return Err(format!("the section sizes of partition {at} do not add up to its rows in pushes.parquet"));
+            return Err(format!("block.json is inconsistent: for partition {at}, the row counts in push_sections do not add up to the number of rows in pushes.parquet"));
         }
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let RowRange { first, count } = table.rows(&partition.tables);
             let rows = meta.file(&table.file_name()).map_or(0, |file| file.rows);
             if first.checked_add(count).is_none_or(|end| end > rows) {
-                return Err(format!("partition {at} refers to rows beyond the end of {}", table.file_name()));
+                return Err(format!("block.json is inconsistent: partition {at} refers to rows beyond the end of {}", table.file_name()));
             }
         }
     }
@@ -562,5 +564,5 @@ fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), Str
     meta.files
         .iter()
         .find(is_bad)
-        .map_or(Ok(()), |file| Err(format!("the checksum chunk size or the footer offset of {} is invalid", file.name)))
+        .map_or(Ok(()), |file| Err(format!("block.json gives an invalid checksum chunk size or footer offset for the file {}", file.name)))
 }

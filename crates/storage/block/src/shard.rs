@@ -37,10 +37,10 @@ impl Shard {
     /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^BITS_MAX` shards.
     pub const BITS_MAX: u8 = 16;
 
-    /// Creates a shard. Returns `None` unless `index` is below `2^bits`, and `bits` is at most
-    /// [`BITS_MAX`](Self::BITS_MAX).
-    pub fn new(bits: u8, index: u32) -> Option<Self> {
-        (bits <= Self::BITS_MAX && index >> bits == 0).then_some(Self { bits, index })
+    /// Creates the shard of the services whose name hash begins with a prefix. The prefix has the length `prefix_bits` and the value `prefix_value`.
+    /// Returns `None` if the value does not fit in that length, or if the length exceeds [`BITS_MAX`](Self::BITS_MAX).
+    pub fn new(prefix_bits: u8, prefix_value: u32) -> Option<Self> {
+        (prefix_bits <= Self::BITS_MAX && prefix_value >> prefix_bits == 0).then_some(Self { bits: prefix_bits, index: prefix_value })
     }
 
     /// Returns the smallest shard that contains a service. The hash function is part of the stored format and must not
@@ -87,10 +87,10 @@ impl Shard {
             .map(move |low| Self { bits: self.bits + extra_bits, index: self.index << extra_bits | low })
     }
 
-    /// Returns the shards that together cover this shard except for `part`. This shard must contain `part`.
-    pub fn without(self, part: Self) -> impl Iterator<Item = Self> {
-        // Walk up the binary tree of prefixes from `part`. The siblings along that path cover exactly the rest.
-        let path = [part].into_iter().chain(part.ancestors()).take_while(move |step| step.bits > self.bits);
+    /// Returns the shards that together cover this shard except for `excluded`. This shard must contain `excluded`.
+    pub fn without(self, excluded: Self) -> impl Iterator<Item = Self> {
+        // Walk up the binary tree of prefixes from `excluded`. The siblings along that path cover exactly the rest.
+        let path = [excluded].into_iter().chain(excluded.ancestors()).take_while(move |step| step.bits > self.bits);
         path.map(|step| Self { index: step.index ^ 1, ..step })
     }
 }

@@ -14,26 +14,29 @@ use crate::meta::PartitionMeta;
 /// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
 /// without them.
 pub const PROFILES_MIN_FOR_SUMS: u64 = 1000;
-/// Minimum length of a query's time range for using the sums of pools (groups of processes whose profiles were added up). A rate from such
-/// a sum can be off by one push interval, which matters in short ranges.
+/// The minimum length of a query's time range for reading totals that were added up over many processes. A rate from such totals can be off
+/// by the time between two pushes. That error would matter in a shorter range.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
 /// The kind of rows in one section of the table `pushes`, which holds precomputed totals of profiles. A *pool* is a group of continuously
 /// profiled processes whose totals were added up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushSectionKind {
-    /// Each row assigns a series to its pool (a group of processes that were added up). The field `total` holds the pool's first series.
-    /// The field `duration_ns` holds the pool's weight, which is elapsed time divided by profiled time.
+    /// Each row assigns a series to a pool, which is a group of processes whose profile totals are added up. These rows reuse two fields.
+    /// `total` holds the index of the pool's first series. `duration_ns` holds the pool's ratio of elapsed time to profiled time, as a
+    /// scaled integer.
     Members,
-    /// Each row has the totals of a whole pool (a group of processes that were added up). A pool is identified by its first series.
+    /// Each row has the profile totals of a whole group of processes, added up. Such a group is called a pool, and is identified by its
+    /// first series.
     Pools,
-    /// Each row has the totals of one series that does not belong to a pool (a group of processes that were added up).
+    /// Each row has the profile totals of one series that is not included in the added-up rows of `Pools`.
     Unpooled,
-    /// Each row has the totals of one series that also belongs to a pool (a group of processes that were added up).
+    /// Each row has the profile totals of one series that is also included in the added-up rows of `Pools`.
     Pooled,
 }
 
-/// Identifies a section of the table `pushes`: its kind of rows, and the time interval that they sum up, in milliseconds.
+/// Identifies a section of the table `pushes`, which holds precomputed totals of profiles. The first field is the kind of rows. The second
+/// is the length in milliseconds of the time interval that each row sums up.
 pub type PushSectionId = (PushSectionKind, i64);
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
@@ -53,8 +56,8 @@ pub(crate) const SECTIONS: [PushSectionId; 8] = [
 pub struct PushSummaryRow {
     /// Index of the series in its partition.
     pub series: u32,
-    /// The series that counts these pushes, so that each push is counted once. If one push was split into several series of the same
-    /// profile type, this is the first of those series.
+    /// The index of the series under which these profiles are counted as pushes. One push can be split into several series of the same
+    /// profile type. It must count only once, so this is the first of those series.
     pub owner: u32,
     /// The number, times and durations of the summarised profiles.
     pub summary: PushSummary,
@@ -62,7 +65,8 @@ pub struct PushSummaryRow {
     pub total: i64,
 }
 
-/// The time range of a query, divided into cells at the multiples of `cell_ms`. The query returns one value per cell.
+/// The time range of a query, divided into intervals of `cell_ms` milliseconds, which are called cells. The query returns one value per
+/// interval. The boundaries between intervals are the multiples of `cell_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueryTimeCells {
     /// Start of the range in Unix milliseconds, inclusive.
@@ -80,7 +84,7 @@ pub struct QueryTimeCells {
 pub enum UsablePrecomputedSums {
     /// The number, duration and total value of the profiles of each individual series.
     Pushes(QueryTimeCells),
-    /// Like `Pushes`, but the series of a pool (a group of continuously profiled processes) are read as one sum.
+    /// Like `Pushes`, but the totals of continuously profiled processes are read already added up, in groups that are called pools.
     Pools(QueryTimeCells),
     /// The values per stack, summed over all series of a service.
     Stacks(QueryTimeCells),
@@ -93,23 +97,24 @@ pub struct PushReadPlan {
     /// The sections of the table `pushes` to read. Only rows that are within the query's range and outside the gaps are
     /// used.
     pub sections: Vec<PushSectionId>,
-    /// The time intervals whose precomputed totals cannot be used, because a boundary of the query's range or of one of its cells cuts
-    /// through them. Each is given by its first and last millisecond, in ascending order. The part within the query's range is read from
-    /// individual profiles.
+    /// The time intervals for which the query must read individual profiles. Their precomputed totals cannot be used, because the query
+    /// needs only a part of the interval, or splits it between two result values.
+    ///
+    /// Each interval is given by its first and last millisecond, in ascending order. Only the part within the query's range is read.
     pub gaps: Vec<(i64, i64)>,
 }
 
 impl PushReadPlan {
-    /// Creates a plan that uses no sums, and reads all pushes from individual profiles.
+    /// Creates a plan that uses no precomputed totals, and reads the individual profiles of the whole time range.
     pub fn without_sums() -> Self {
         Self { sections: Vec::new(), gaps: vec![(i64::MIN, i64::MAX)] }
     }
 }
 
 impl QueryTimeCells {
-    /// Creates cells of `cell_ms` milliseconds for the inclusive range `[from, to]`.
-    pub fn new(from: TimestampNs, to: TimestampNs, cell_ms: i64) -> Self {
-        Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms }
+    /// Divides the inclusive time range `[from, to]` into intervals of `interval_ms` milliseconds. The query returns one value per interval.
+    pub fn new(from: TimestampNs, to: TimestampNs, interval_ms: i64) -> Self {
+        Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms: interval_ms }
     }
 
     /// Clips an interval, given by its first and last millisecond, to the query's time range. Returns the first and last nanosecond of the
@@ -118,8 +123,8 @@ impl QueryTimeCells {
         (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns())
     }
 
-    /// Lists the query's cells (one time interval per returned value) in which a partition may have profiles. Each is returned as a range
-    /// with a single cell.
+    /// Lists those of the query's time intervals in which a partition may have profiles. The query returns one value per interval. Each
+    /// interval is returned as a time range of its own, which is not divided further.
     pub fn cells_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
         let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
@@ -132,8 +137,9 @@ impl QueryTimeCells {
         })
     }
 
-    /// Lists the intervals of `step_ms` whose precomputed sums the query cannot use. A boundary of its range or of a cell cuts through each
-    /// of them, and the partition may have profiles before and after that boundary.
+    /// Lists the time intervals of length `step_ms` whose precomputed sums the query cannot use. A sum is unusable if the query needs only
+    /// a part of it, or must split it between two result values. For example, a query that starts at 10:30 cannot use the sum from 10:00 to
+    /// 11:00. The exception is a partition that has no profiles on one side of that boundary.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = time_range_ms(partition);
         // If the cell length is a multiple of `step_ms`, cell boundaries never cut through a summed interval. Only the two ends of the
@@ -148,18 +154,20 @@ impl QueryTimeCells {
         gaps
     }
 
-    /// Plans which precomputed profile totals to read from a partition. The first plan is for pools (groups of processes that were added
-    /// up), if they can be used. The second plan is for the other series.
-    pub fn plan_push_reads(self, partition: &PartitionMeta, may_pool: bool) -> (Option<PushReadPlan>, PushReadPlan) {
+    /// Plans which precomputed profile totals to read from a partition, and returns two plans.
+    ///
+    /// The first plan reads totals that are already added up over groups of processes, which are called pools. It is `None` if the query
+    /// cannot use them. The second plan reads the remaining series individually.
+    pub fn plan_push_reads(self, partition: &PartitionMeta, may_combine_processes: bool) -> (Option<PushReadPlan>, PushReadPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
         };
         let plan = |whose: &[PushSectionKind]| {
             let own = || stored().filter(|section| whose.contains(&section.0));
-            // Choose the time resolution of the sums. Prefer the longest interval that divides the cell length, because cell boundaries
-            // then cut through no sum. Otherwise use the shortest interval, if a cell holds at least four of them, so that most sums are
-            // usable.
+            // Choose among the stored interval lengths. Prefer the longest one that divides `cell_ms`, the time per result value, because
+            // no sum is then split between two values. Otherwise use the shortest one, provided that `cell_ms` is at least four times as
+            // long. Most sums are then still usable.
             let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
             let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
             Some(PushReadPlan {
@@ -169,7 +177,7 @@ impl QueryTimeCells {
         };
         let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_pool && is_long).then(|| plan(&[PushSectionKind::Pools])).flatten();
+        let pools = (may_combine_processes && is_long).then(|| plan(&[PushSectionKind::Pools])).flatten();
         let others = match pools {
             Some(_) if stored().all(|section| section.0 != PushSectionKind::Unpooled) => Some(PushReadPlan::default()),
             Some(_) => plan(&[PushSectionKind::Unpooled]),
@@ -180,7 +188,8 @@ impl QueryTimeCells {
 }
 
 impl UsablePrecomputedSums {
-    /// Returns the sections of `pushes` that a query reads from a partition, and whether it also needs single profiles.
+    /// Returns which sections of the table `pushes`, which holds precomputed profile totals, a query reads from a partition. Also returns
+    /// whether the query needs individual profiles too.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<PushSectionId>, bool) {
         match self {
             Self::Stacks(cells) => {

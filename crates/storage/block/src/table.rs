@@ -49,7 +49,7 @@ pub(crate) const TABLES: [Table; 7] = [
     Table::Series,
 ];
 
-/// The tables of rollups and sums. Only merged blocks have them, and blocks from older releases do not.
+/// The tables that hold precomputed sums. Only merged blocks have them, and blocks from older releases do not.
 pub(crate) const OPTIONAL_TABLES: [Table; 5] =
     [Table::RollupSamples, Table::Rollups, Table::Pushes, Table::ServiceSamples, Table::ServiceRollups];
 

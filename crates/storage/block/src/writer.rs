@@ -56,8 +56,8 @@ pub struct BlockIdentity {
     pub sources: Vec<Ulid>,
 }
 
-/// The additional metadata of a block of format version 2 or later. It says which subset of the services (shard) the block holds, and how
-/// the block was derived from the merged blocks.
+/// The additional metadata of a block of format version 2 or later. It says which subset of the tenant's services the block holds, and how
+/// the merge that wrote the block transformed its input rows.
 #[derive(Clone, Debug)]
 pub struct ShardMetadata {
     /// The subset of the tenant's services that the block holds.
@@ -68,8 +68,8 @@ pub struct ShardMetadata {
     pub is_hourly: bool,
     /// The additional labels that the hourly sums keep. See [`BlockMeta::hourly_labels`].
     pub hourly_labels: Option<Vec<String>>,
-    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. An empty block can then be merged and expire together
-    /// with the blocks that hold the other services of its time window.
+    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. It places the empty block in the same time range as
+    /// the blocks of the tenant's other services. The block is then merged and expires on the same schedule as those.
     pub empty_time_ns: i64,
 }
 
@@ -136,8 +136,9 @@ pub fn block_folder(tenant: &TenantId, ulid: Ulid) -> String {
     format!("tenants/{tenant}/blocks/{ulid}/")
 }
 
-/// The incremental form of [`write_block`], for callers that produce partitions one after another. It holds the encoded bytes in memory
-/// until they are taken. Do not use it after an error.
+/// The incremental form of [`write_block`], for callers that produce partitions one after another. The encoded bytes stay in memory until
+/// the caller collects them with [`take_upload_parts`](Self::take_upload_parts) or finishes the block. Do not use the writer after an
+/// error.
 pub struct BlockWriter {
     block: Ulid,
     /// One writer per table: first those of [`TABLES`] in order, then the optional tables that are in use.
@@ -173,9 +174,9 @@ impl std::fmt::Debug for OpenPartition {
 
 impl BlockWriter {
     /// Starts an empty block.
-    pub fn new(block: Ulid) -> Result<Self, WriteError> {
+    pub fn new(block_id: Ulid) -> Result<Self, WriteError> {
         let mut writer =
-            Self { block, tables: Vec::new(), with_rollups: false, with_long_rollups: false, partitions: Vec::new() };
+            Self { block: block_id, tables: Vec::new(), with_rollups: false, with_long_rollups: false, partitions: Vec::new() };
         writer.open(&TABLES)?;
         Ok(writer)
     }
@@ -188,8 +189,8 @@ impl BlockWriter {
         Ok(self)
     }
 
-    /// Makes the writer also compute rollups over 6 hours and over a day, and the [sums](crate::sums). Releases that
-    /// support only block version 1 report such rollups as damage.
+    /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
+    /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
     pub fn with_long_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
@@ -239,24 +240,24 @@ impl BlockWriter {
         service_name: String,
         symbols: &dyn SymbolSource,
         used_stacks: Vec<bool>,
-        samples: u64,
+        sample_count: u64,
     ) -> Result<OpenPartition, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
         if self.partitions.len() >= PARTITIONS_MAX {
             return Err(too_large("more than 65,535 partitions"));
         }
         let part = self.partitions.len() as u16;
-        u32::try_from(samples).map_err(|_| too_large("more than 2^32 samples in a partition"))?;
+        u32::try_from(sample_count).map_err(|_| too_large("more than 2^32 samples in a partition"))?;
         let first_rows: Vec<u64> = self.tables.iter().map(TableWriter::rows).collect();
         let used = UsedSymbols::new(symbols, used_stacks);
         self.write_symbols(part, &used)?;
-        self.on_table(Table::Samples, |table| table.start_partition(samples))?;
+        self.on_table(Table::Samples, |table| table.start_partition(sample_count))?;
         let first_sample = self.table(Table::Samples).rows();
         let rollups = self
             .with_rollups
             .then(|| RollupWriter::new(self.table(Table::RollupSamples).rows(), self.with_long_rollups));
-        let mut rows = SeriesWriter::new(part, service_name, first_sample, samples, rollups);
-        rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(samples));
+        let mut rows = SeriesWriter::new(part, service_name, first_sample, sample_count, rollups);
+        rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(sample_count));
         let native_build_ids = used.native_build_ids();
         let types = BTreeSet::new();
         Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
@@ -283,7 +284,8 @@ impl BlockWriter {
             self.on_table(table, TableWriter::end_partition)?;
         }
         let mut tables = meta.tables;
-        // A table that was opened during this partition has no entry in `first_rows`, and starts at row 0.
+        // An optional table may have been created while this partition was written. It then has no entry in `first_rows`, and the
+        // partition's rows start at row 0.
         for (writer, first) in self.tables.iter().zip(first_rows.into_iter().chain(std::iter::repeat(0))) {
             // `block.json` leaves out an optional table without rows.
             if writer.rows() > first || TABLES.contains(&writer.table()) {

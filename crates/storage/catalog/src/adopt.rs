@@ -13,8 +13,8 @@ use crate::load::ListingPolicy;
 use crate::repair::RepairOutcome;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, CommitOutcome};
 
-/// Maximum number of times that one rebuild compares the catalog with the stored blocks (an audit). It compares again if the previous audit
-/// found a new sign of lost commits.
+/// The maximum number of times that one rebuild compares the catalog with the stored blocks. The comparison is repeated whenever it finds a
+/// new sign of lost commits.
 const AUDITS_MAX: u32 = 8;
 
 impl CatalogStore {
@@ -31,8 +31,9 @@ impl CatalogStore {
                     Some(proof) if suspicion.as_ref() == Some(&proof) => {
                         adopted.extend(self.repair(tenant, proof).await?.0)
                     }
-                    // The audit reads the delete records and write-ahead logs after the catalog state, so a concurrent commit can look like
-                    // a lost one. Audit again, and repair only if the same evidence is found twice.
+                    // The comparison with the stored blocks reads the catalog first, and the delete records and write-ahead logs later. A
+                    // commit in between can therefore look like a lost commit. Compare again, and repair only if the same evidence is found
+                    // twice.
                     proof => {
                         suspicion = proof;
                         continue;
@@ -46,9 +47,9 @@ impl CatalogStore {
 
     /// Compares the newest state of a tenant's catalog with the stored blocks.
     ///
-    /// The state is first checked against a listing of the catalog's objects, so that no block is deleted because of commits that the
-    /// bucket has lost. It is loaded again after the block files are listed, so that a block that was committed meanwhile does not look
-    /// uncommitted.
+    /// The state is first checked against a listing of the catalog's objects. Otherwise a cached commit that the bucket has lost could
+    /// cause a block to be deleted. The state is loaded again after the block files are listed. Otherwise a block that was committed
+    /// meanwhile would look uncommitted.
     pub(crate) async fn audit_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Audit), CatalogError> {
         let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
         if let Some(error) = before.store_error {

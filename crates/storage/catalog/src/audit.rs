@@ -32,7 +32,7 @@ use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_non_final_block_of_flush, share_rows};
 use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
-/// What is known about damage to the sequence of commits (the chain) from which a catalog state was read.
+/// What is known about damage to the sequence of commits from which a catalog state was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChainHealth {
     /// The sequence of commits shows no sign of damage.
@@ -94,9 +94,11 @@ impl CatalogStore {
         self.find_deleted_rows(tenant, &mut evidence.erasures, blocks).await
     }
 
-    /// Repeats the audit with the input blocks of earlier merges as further candidates, and returns the better result. These inputs can
-    /// replace a merged block whose files are missing. They can also replace one that partly overlaps a block that the catalog does not
-    /// list.
+    /// Repeats the comparison of the catalog with the stored blocks, but also considers the input blocks of earlier merges. Returns the
+    /// better of the two results.
+    ///
+    /// The inputs can replace their merged block in two cases. Either its files are missing, or it partly overlaps a block that the catalog
+    /// does not list.
     async fn undo_merges(
         &self,
         tenant: &TenantId,
@@ -124,8 +126,8 @@ impl CatalogStore {
         Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
     }
 
-    /// Returns the catalog state with the full list of services for some blocks: those that may come from a flush that wrote several
-    /// blocks. Such blocks cover the same ranges of write-ahead logs, so only their services show that they are not duplicates.
+    /// Returns the catalog state, with the full list of services loaded for blocks that may come from a large flush. A large flush writes
+    /// several blocks with the same ranges of write-ahead logs. Only their services show that they are not duplicates.
     async fn with_services_of_flushes<'a>(
         &self,
         tenant: &TenantId,

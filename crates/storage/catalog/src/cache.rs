@@ -17,10 +17,11 @@ use self::traces::EvictedCatalogs;
 use crate::footprint::{state_bytes, state_bytes_after};
 use crate::{CatalogConfig, CatalogError, CatalogState};
 
-/// The segment for newly cached tenants gets `1 / NEWCOMERS_SHARE` of each cache limit.
+/// Newly cached tenants are kept in a separate, small part of the cache. That part gets the fraction `1 / NEWCOMERS_SHARE` of each cache
+/// limit.
 const NEWCOMERS_SHARE: usize = 32;
-/// The cache remembers the version and log positions of evicted catalogs (see `traces`). These records may use `1 / TRACES_SHARE` of its
-/// bytes.
+/// The cache keeps a small record of each evicted catalog, with its version and the last flushed segment of each write-ahead log. These
+/// records may use the fraction `1 / TRACES_SHARE` of the cache's bytes.
 const TRACES_SHARE: usize = 8;
 /// A tenant in the cache's main segment counts as idle if its catalog has not been checked against the bucket for this long. Any newly
 /// cached tenant may then evict it.
@@ -46,7 +47,7 @@ impl ConfirmedState {
     }
 }
 
-/// The size of cache content, in each of the three units in which the cache is limited.
+/// An amount of cached data, as numbers of tenants, blocks and bytes. The cache has a limit on each of the three.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Size {
     tenants: usize,
@@ -81,7 +82,7 @@ struct Entry {
     confirmed: ConfirmedState,
     bytes: usize,
     used: u64,
-    /// The logical time of the tenant's last use before it was evicted, or 0 if that is unknown.
+    /// The value of the cache's use counter when the tenant was last used before an earlier eviction. It is 0 if that is unknown.
     used_before: u64,
     is_settled: bool,
 }
@@ -106,8 +107,8 @@ pub(crate) struct Cache {
     newcomers: Queue,
     settled: Queue,
     traces: EvictedCatalogs,
-    /// For each tenant name, how many tenants of that name had been erased when its cached state was last used. If the count is higher now,
-    /// the cached state belongs to an erased tenant.
+    /// For each tenant name, how many tenants of that name had been erased when the cached catalog was last used. A name can be reused
+    /// after its tenant is erased. If the count is higher now, the cached catalog belongs to an erased tenant.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,
@@ -145,8 +146,8 @@ impl Cache {
         self.entries.get(tenant).map(|entry| Arc::clone(&entry.confirmed.state))
     }
 
-    /// Returns the newest stored catalog state that this process has seen. If the state was evicted, the result has only its version and
-    /// its watermarks (the last log positions that are stored in blocks).
+    /// Returns the newest stored catalog state that this process has seen. If the state was evicted from the cache, the result has no
+    /// blocks. It then has only the version, and the last flushed segment of each write-ahead log.
     pub(crate) fn last_seen(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         match self.entries.get(tenant) {
             Some(Entry { confirmed, .. }) => confirmed.store_error.is_none().then(|| Arc::clone(&confirmed.state)),

@@ -57,8 +57,8 @@ pub(crate) struct Chain {
 pub(crate) struct Damage {
     /// The key of each damaged object, and what is wrong with it.
     pub(crate) objects: Vec<(String, String)>,
-    /// Whether the catalog's oldest commits are missing, and no checkpoint replaces them. If so, a part of a write-ahead log that was
-    /// flushed but is in no block does not prove that rows are lost.
+    /// Whether the catalog's oldest commits are missing, and no checkpoint replaces them. Rows that were flushed but are in no block may
+    /// then simply have expired, so they cannot be reported as lost.
     pub(crate) base_lost: bool,
 }
 
@@ -93,8 +93,8 @@ impl CatalogStore {
         // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
-        // The version after the last listed one was fetched too. If it does not exist, the state is known to be the newest without a
-        // further request.
+        // The prefetch also requested the version after the last listed one. If that version does not exist, the state is known to be the
+        // newest without a further request.
         let is_newest =
             matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(ChainObject::Absent)));
         let confirmed_at = is_newest.then_some(requested_at);
@@ -183,7 +183,7 @@ impl Chain {
         let next = self.state.version + 1;
         if version > next {
             let reason = format!(
-                "this commit and all commits up to version {} are missing, and no checkpoint covers them",
+                "the catalog commits from this object up to version {} are missing, and no checkpoint of the catalog includes their changes",
                 version - 1
             );
             self.damage.note(keys::commit(tenant, next), reason);
@@ -212,8 +212,8 @@ impl Chain {
     }
 }
 
-/// Returns the versions to read above `base`, ascending. Small gaps in the listing are included, because a listing can
-/// miss a commit that is written concurrently.
+/// Returns the catalog versions after `base` whose commits must be read, in ascending order. Short gaps in the listing are filled in,
+/// because a listing can miss a commit that is written at the same time.
 fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
     // Include the highest listed version, because even an unreadable checkpoint shows which version the catalog had reached.
     let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);

@@ -1,5 +1,5 @@
-//! Decides which process writes checkpoints, the full copies of a catalog's state. While they are small, the process that commits writes
-//! them. The compactor writes them once they are large enough to delay a flush.
+//! Decides which process writes a catalog's checkpoints, which are full copies of its state. For a small catalog, the process that makes a
+//! commit also writes the checkpoint. For a large catalog, that would delay flushes, so the compactor writes it.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 const FALLBACK_EVERY: u64 = 16;
 
 impl CatalogStore {
-    /// Whether the compactor should write a [`checkpoint_newest_state`](Self::checkpoint_newest_state) for a catalog of format 2. `blocks` is its
-    /// number of blocks, and `commits` the number of commits since the last checkpoint.
-    pub fn needs_checkpoint(&self, blocks: usize, commits: u64) -> bool {
-        self.is_large(blocks) && commits >= self.inner.config.checkpoint_every
+    /// Whether the compactor should call [`checkpoint_newest_state`](Self::checkpoint_newest_state) for a catalog of format 2 or later.
+    /// That is the case if the catalog is large, and has enough commits since its last checkpoint.
+    pub fn needs_checkpoint(&self, block_count: usize, commits_since_checkpoint: u64) -> bool {
+        self.is_large(block_count) && commits_since_checkpoint >= self.inner.config.checkpoint_every
     }
 
     /// Writes a checkpoint of the newest state, and returns its version.

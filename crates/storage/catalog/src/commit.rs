@@ -14,8 +14,8 @@ pub(crate) const FORMAT: u32 = 1;
 /// The catalog format that introduced shards (blocks with a subset of a tenant's services), and entries that hold only a part of a block's
 /// metadata.
 pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
-/// The lowest catalog format that releases without the admin API cannot read. A catalog is moved to it if a retention is set through that
-/// API, because those releases would ignore the retention.
+/// The format to which a catalog is upgraded when its retention period is set through the admin API. Releases without that API would ignore
+/// this retention period. This is the lowest format that they refuse to read.
 pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_PERIODS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
@@ -44,8 +44,7 @@ pub struct Commit {
     /// Blocks that were removed earlier and whose files have now been deleted, so that the catalog can stop tracking them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub forget: Vec<Ulid>,
-    /// Write-ahead logs that have been deleted completely. The catalog drops their watermarks (the last log positions that are stored in
-    /// blocks).
+    /// The names of write-ahead logs that have been deleted completely. The catalog drops its record of how far each of them was flushed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
     /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade_to_format_2`](crate::CatalogStore::upgrade_to_format_2).
@@ -69,8 +68,8 @@ pub enum RemovalReason {
 }
 
 impl Commit {
-    /// Creates the commit that adds the blocks of one flush to the catalog. It also advances the watermarks (the last log positions that
-    /// are stored in blocks) to the end of these blocks' log ranges.
+    /// Creates the commit that adds the blocks of one flush to the catalog. It also records the write-ahead log segments of these blocks as
+    /// flushed.
     pub(crate) fn for_flush(add: Vec<Arc<BlockMeta>>) -> Self {
         let ranges = add.iter().flat_map(|meta| &meta.log_ranges);
         Self {
@@ -153,7 +152,7 @@ impl Seal {
 pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     // Objects from early releases have no checksum.
     if has_valid_checksum(bytes) == Some(false) {
-        return Err("the object is truncated or was modified: its checksum differs".to_owned());
+        return Err("the catalog object is truncated or was modified: its checksum differs from the recorded value".to_owned());
     }
     let format = format_of(bytes)?;
     match (FORMAT..=CATALOG_FORMAT_MAX).contains(&format) {

@@ -65,26 +65,26 @@ impl CatalogStore {
         Ok(damage.is_empty().then_some(state))
     }
 
-    /// Checks whether the catalog `state` has accidentally lost rows that its `earlier` backup copy has. If that seems so, returns the
-    /// reason. `is_logged` returns whether the named write-ahead log has rows of the tenant.
+    /// Checks whether the catalog `state` has accidentally lost rows that its `backup_state` backup copy has. If that seems so, returns the
+    /// reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
     pub async fn find_discontinuity(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        earlier: &CatalogState,
-        is_logged: &(dyn Fn(&str) -> bool + Sync),
+        backup_state: &CatalogState,
+        log_has_tenant_rows: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Option<CatalogDiscontinuity>, CatalogError> {
-        let found = state.discontinuity_from(earlier, is_logged);
-        if found == Some(CatalogDiscontinuity::Unrelated) && self.may_have_dropped_logs(tenant, state, earlier).await? {
+        let found = state.discontinuity_from(backup_state, log_has_tenant_rows);
+        if found == Some(CatalogDiscontinuity::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
             return Ok(None);
         }
         Ok(found)
     }
 
-    /// Whether there is a normal reason why the catalog no longer refers to the write-ahead logs of its `earlier` copy: all their rows
-    /// expired or were deleted. In that case, a later commit names one of those logs or their blocks. A catalog that was lost and recreated
-    /// has no such commit.
+    /// Whether the catalog may have forgotten the write-ahead logs of its `earlier` backup copy for a normal reason. That happens when all
+    /// their rows have expired or were deleted. A later commit then names one of those logs or their blocks. A catalog that was lost and
+    /// recreated has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,
@@ -126,8 +126,8 @@ impl CatalogStore {
 }
 
 impl CatalogState {
-    /// Converts the state for a backup, by dropping the parts that apply only to the original bucket. These are the entries for write-ahead
-    /// logs that may hold unflushed rows, and blocks that queries no longer read.
+    /// Converts the state for a backup, by dropping the parts that apply only to the original bucket. The backup has no record of which
+    /// write-ahead logs hold unflushed rows. It also omits removed blocks whose files still await deletion.
     #[must_use]
     pub fn into_backup_copy(self) -> Self {
         let covered = self.last_flushed_segments();
@@ -135,38 +135,37 @@ impl CatalogState {
         Self { format, version: version.max(1), blocks, covered, lost, ..Self::default() }
     }
 
-    /// Adds a flushed block to a backup copy of the catalog. Also advances the watermarks (the last log positions that are stored in
-    /// blocks) to the end of the block's log ranges.
+    /// Adds a flushed block to a backup copy of the catalog. It also records the block's write-ahead log segments as flushed.
     pub fn add_flushed_block(&mut self, meta: &Arc<BlockMeta>) {
         self.insert(meta);
         self.covered.extend(meta.log_ranges.iter().map(|range| (range.log.clone(), range.to)));
     }
 
-    /// Replaces a block in a backup copy of the catalog with `rest`, the block that remains after a delete. With
+    /// Replaces a block in a backup copy of the catalog with `replacement`, the block that remains after a delete. With
     /// `None`, the block is only removed.
-    pub fn replace_block(&mut self, block: Ulid, rest: Option<&Arc<BlockMeta>>) {
+    pub fn replace_block(&mut self, block: Ulid, replacement: Option<&Arc<BlockMeta>>) {
         self.blocks.remove(&block);
-        rest.into_iter().for_each(|meta| self.insert(meta));
+        replacement.into_iter().for_each(|meta| self.insert(meta));
     }
 
     /// Like [`CatalogStore::find_discontinuity`], but compares only the two states and reads no commits. It can therefore also
     /// report a tenant whose old rows have all expired or been deleted.
-    pub fn discontinuity_from(&self, earlier: &Self, is_logged: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
-        let is_known = |log: &String| self.covered.contains_key(log) || is_logged(log);
+    pub fn discontinuity_from(&self, backup_state: &Self, log_has_tenant_rows: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
+        let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
-            rows.ranges().any(|range| !is_logged(&range.log) || range.to <= self.watermark(&range.log))
+            rows.ranges().any(|range| !log_has_tenant_rows(&range.log) || range.to <= self.watermark(&range.log))
         };
-        let mut replaced = earlier.blocks.values().filter(|meta| !self.blocks.contains_key(&meta.ulid));
-        let has_expired = self.blocks.is_empty() && self.version > earlier.version;
-        if earlier.blocks.is_empty() {
+        let mut replaced = backup_state.blocks.values().filter(|meta| !self.blocks.contains_key(&meta.ulid));
+        let has_expired = self.blocks.is_empty() && self.version > backup_state.version;
+        if backup_state.blocks.is_empty() {
             None
-        } else if self.version < earlier.version {
+        } else if self.version < backup_state.version {
             Some(CatalogDiscontinuity::Older)
-        } else if !has_expired && !earlier.covered.keys().any(is_known) {
+        } else if !has_expired && !backup_state.covered.keys().any(is_known) {
             Some(CatalogDiscontinuity::Unrelated)
         } else {
-            (self.version - earlier.version > COMMITS_MAX && replaced.any(is_missing))
+            (self.version - backup_state.version > COMMITS_MAX && replaced.any(is_missing))
                 .then_some(CatalogDiscontinuity::LostRows)
         }
     }

@@ -57,13 +57,13 @@ pub struct StoredDeleteRequest {
 
 impl StoredDeleteRequest {
     /// Creates a request in the current format. `selector` is the text from which the predicate was parsed.
-    pub fn new(id: Ulid, at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
+    pub fn new(id: Ulid, accepted_at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
         Self {
             format: DELETE_FORMAT_VERSION,
             id,
-            at_ms,
+            at_ms: accepted_at_ms,
             selector,
             profile_type,
             start_ms: range.start().0,
@@ -91,17 +91,17 @@ pub struct DeleteCutoff {
 }
 
 impl DeleteCutoff {
-    /// Records the log positions up to which a delete request applies. For each write-ahead log, `logs` has the last segment that is stored
-    /// in blocks, according to the catalog at `version`.
-    pub fn new(at_ms: i64, version: u64, logs: BTreeMap<String, u64>) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms, version, logs }
+    /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment that is stored
+    /// in blocks, according to the catalog at `catalog_version`.
+    pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
+        Self { format: DELETE_FORMAT_VERSION, at_ms: recorded_at_ms, version: catalog_version, logs: last_segment_by_log }
     }
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
     pub fn includes_any_of(&self, ranges: &[LogRange]) -> bool {
-        // An older release may have merged rows from before and after the start of the delete into one block. The delete applies to that
-        // whole block, because every older row must be deleted.
+        // An older release may have written one block with rows from both before and after the start of the delete request. The request
+        // then applies to that whole block, because all of the earlier rows must be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
@@ -120,8 +120,8 @@ impl DeleteCutoff {
     }
 }
 
-/// A stored record that a delete has removed every row of a block. The record is valid even if the commit that removes
-/// the block fails.
+/// A stored record which says that a delete request has matched every row of a block. It stays true even if the commit that removes the
+/// block from the catalog fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EmptiedBlock {
     format: u32,
@@ -137,14 +137,14 @@ pub struct EmptiedBlock {
 }
 
 impl EmptiedBlock {
-    /// Creates the record for a block whose rewrite under the id `result` left no rows.
-    pub fn new(block: &BlockMeta, result: Ulid) -> Self {
+    /// Creates the record for a block whose rewrite under the id `rewritten_block_id` left no rows.
+    pub fn new(block: &BlockMeta, rewritten_block_id: Ulid) -> Self {
         // If one flush wrote several blocks, they all have the same log ranges. Do not record the ranges then, because the rows of the
         // other blocks would look deleted too.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
         let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };
-        Self { format, block: block.ulid, result, log_ranges, shard: block.shard }
+        Self { format, block: block.ulid, result: rewritten_block_id, log_ranges, shard: block.shard }
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -165,8 +165,8 @@ pub struct DeleteUndoRecord {
 
 impl DeleteUndoRecord {
     /// Creates a record in the current format. Both times are in Unix milliseconds.
-    pub fn new(at_ms: i64, snapshot_at_ms: i64) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms, snapshot_at_ms }
+    pub fn new(restored_at_ms: i64, snapshot_at_ms: i64) -> Self {
+        Self { format: DELETE_FORMAT_VERSION, at_ms: restored_at_ms, snapshot_at_ms }
     }
 }
 
@@ -182,7 +182,7 @@ pub fn verify_and_decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>
         format: u32,
     }
     if has_valid_checksum(bytes) != Some(true) {
-        return Err("the object is truncated or was modified: its checksum differs".to_owned());
+        return Err("the record of a delete request is truncated or was modified: its checksum differs from the recorded value".to_owned());
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if format != DELETE_FORMAT_VERSION {

@@ -27,8 +27,8 @@ impl CatalogStore {
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
         for (meta, live_blocks) in std::mem::take(&mut audit.duplicates) {
-            // A block with missing files, for example after an interrupted deletion, cannot be checked profile by profile. The earlier
-            // comparison of its write-ahead log ranges has to suffice.
+            // A block with missing files cannot be checked profile by profile. That can happen after an interrupted deletion. Such a block
+            // stays classified as a duplicate, which was decided from its ranges of write-ahead logs.
             if !is_due(meta.ulid) || !audit.inventory.is_complete(&meta) {
                 continue;
             }

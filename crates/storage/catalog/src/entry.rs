@@ -10,8 +10,9 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 
 use crate::ranges::is_non_final_block_of_flush;
 
-/// Maximum number of partitions (the per-service parts of a block) that a catalog entry lists in full. Queries of small tenants can thus be
-/// planned without reading `block.json`. It does not apply to shards, which are blocks with only a hash range of the services.
+/// The maximum number of partitions that the catalog lists in full for a block. A partition holds the data of one service. With this list,
+/// queries of small tenants can be planned without reading `block.json`. The limit applies only to blocks that hold all of the tenant's
+/// services.
 const LISTED_PARTITIONS_MAX: usize = 16;
 
 /// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is

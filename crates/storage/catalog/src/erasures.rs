@@ -23,8 +23,8 @@ use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// A delete request whose [`DeleteCutoff`] has been stored. The fence is the position of each write-ahead log when the delete began. Rows that
-/// were pushed later are not deleted.
+/// A delete request whose [`DeleteCutoff`] has been stored. The cutoff is the position that each write-ahead log had when the delete began.
+/// Rows that were pushed later are not deleted.
 #[derive(Debug)]
 pub(crate) struct FencedDelete {
     id: Ulid,
@@ -35,14 +35,16 @@ pub(crate) struct FencedDelete {
     is_final: bool,
 }
 
-/// The stored deletes of a tenant, and their effect on the blocks that were [checked](CatalogStore::find_deleted_rows).
+/// A tenant's stored delete requests, and which blocks they affect. The affected blocks are filled in by
+/// [`CatalogStore::find_deleted_rows`].
 #[derive(Debug, Default)]
 pub(crate) struct StoredDeletes {
     pub(crate) deletes: Vec<FencedDelete>,
     /// The rows of blocks in which delete requests matched every row. These rows are in no block any more, but they must not be reported as
     /// data loss.
     pub(crate) emptied: RowSet,
-    /// For each write-ahead log, when a delete request last removed all rows of a block that came from that log. In Unix milliseconds.
+    /// For each write-ahead log, the last time at which a delete request removed all rows of a block from that log. The times are in Unix
+    /// milliseconds.
     pub(crate) emptied_at_ms: BTreeMap<String, i64>,
     /// Whether `emptied` lacks some rows, because a stored record of a completely deleted block is damaged.
     pub(crate) is_emptied_incomplete: bool,
@@ -57,13 +59,13 @@ pub(crate) struct StoredDeletes {
 impl StoredDeletes {
     /// Looks for proof that the catalog has lost commits, and returns the name of the write-ahead log that shows it.
     ///
-    /// The proof is a completely deleted block with rows above the log's watermark (the last segment that the catalog records as stored in
-    /// blocks). Such a block has no replacement, so no stored block can reveal the loss.
+    /// The proof is a record that a delete request has emptied a block, although the catalog does not know that the block's rows were
+    /// flushed. An emptied block leaves no block behind, so comparing the catalog with the stored blocks would miss this loss.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
         let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {
-            // The catalog has no watermark (last flushed segment) for this log. That alone proves nothing, because a healthy catalog
-            // forgets deleted logs. It counts only if a delete has seen a later version of the catalog.
+            // The catalog has no record of how far this log was flushed. That alone proves nothing, because a healthy catalog forgets
+            // deleted logs. It proves a loss only if a delete request has recorded a later catalog version than the current one.
             0 => is_behind,
             watermark => watermark < range.to,
         });

@@ -44,8 +44,8 @@ fn block_bytes(meta: &BlockMeta) -> usize {
         text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
     });
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
-    // When the services of a time window are split over 2^bits blocks (shards), these blocks share one list of log ranges in memory. Count
-    // only this block's fraction of the list.
+    // The data of one time range can be split by service into `2^prefix_bits` blocks. These blocks share one list of log ranges in memory,
+    // so count only this block's fraction of the list.
     let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.prefix_bits();
     let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
     let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.size_bytes());

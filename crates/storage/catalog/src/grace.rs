@@ -27,7 +27,7 @@ pub enum GracePeriodCondition {
     Expired,
     /// The block is live (queries read it), and is old enough for its profiles to be replaced by one sum per hour.
     Summable,
-    /// The item is not a block but an uploaded file, and is older than the retention.
+    /// A file that a user has uploaded is older than the retention period. Unlike the other conditions, this one does not apply to blocks.
     ExpiredUpload,
     /// The block's files are in the bucket, but the catalog does not list the block for queries.
     Unlisted,
@@ -49,8 +49,8 @@ impl GracePeriodCondition {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GracePeriodProgress {
     waited_ms: u64,
-    /// Whether the block did not reach its condition, such as "expired", by ageing normally. The compactor sets this if the block was
-    /// already long past its retention when it was first observed.
+    /// Whether the block met its condition suddenly instead of by ageing, for example because the retention period was lowered. The
+    /// compactor sets this if the block was already long past its retention period when it was first seen as expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sudden: bool,
 }
@@ -82,17 +82,18 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `seen` are those blocks. The
-    /// grace period of every other block is reset.
+    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `is_sudden_by_block` are the ids of these
+    /// blocks. The grace period of every other block is reset.
     ///
-    /// When a block appears for the first time, its value in `seen` is stored as [`GracePeriodProgress::is_sudden`].
+    /// The value for each block says whether it met the condition suddenly instead of by ageing. It is stored as
+    /// [`GracePeriodProgress::is_sudden`] when the block first appears.
     #[boxed]
     pub async fn advance_grace_periods(
         &self,
         tenant: &TenantId,
         condition: GracePeriodCondition,
-        seen: BTreeMap<Ulid, bool>,
-        period: Duration,
+        is_sudden_by_block: BTreeMap<Ulid, bool>,
+        grace_period: Duration,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
         let key = condition.key(tenant);
         let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
@@ -101,16 +102,17 @@ impl CatalogStore {
             None => self.read_countdown(&key).await?,
         };
         let now = self.inner.clock.monotonic();
-        countdown.advance(seen, now);
-        if countdown.is_save_due(now, period) {
+        countdown.advance(is_sudden_by_block, now);
+        if countdown.is_save_due(now, grace_period) {
             match self.save_countdown(&key, &countdown.blocks).await {
                 Ok(()) => countdown.saved_at = Some(now),
-                // Only warn, because cleanup must continue on a full disk.
+                // Only log a warning if the progress cannot be saved. The disk may be full, and the deletion of blocks must continue in
+                // that case.
                 Err(error) => {
                     warn!(
                         key,
                         error = &error as &dyn std::error::Error,
-                        "cannot save the progress of grace periods; a restart would delay the deletion of blocks"
+                        "cannot save how long blocks have been waiting for deletion; after a restart, they would wait longer than necessary"
                     )
                 }
             }

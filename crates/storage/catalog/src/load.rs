@@ -21,7 +21,7 @@ const LIST_EVERY: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to load a catalog whose objects change each time they are listed.
 const LOAD_ATTEMPTS_MAX: u32 = 16;
 
-/// When loading a catalog also lists its objects in the bucket, to detect lost commits.
+/// Decides whether loading a catalog also lists the catalog's objects in the bucket. That listing detects lost commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListingPolicy {
     /// List only if the last listing is older than [`LIST_EVERY`].
@@ -104,8 +104,8 @@ impl CatalogStore {
     }
 
     fn is_listing_due(&self, known: &ConfirmedState) -> bool {
-        // If a repaired catalog could not be stored, list more often. Each load that lists the catalog also tries to store the repair
-        // again.
+        // If a repaired catalog could not be stored, list the catalog's objects more often. Each load with a listing also makes another
+        // attempt to store the repaired catalog.
         let every = if known.store_error.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
         known.listed_at.elapsed(&self.inner.clock) >= every
     }
@@ -147,9 +147,11 @@ impl CatalogStore {
 
     /// Reads and applies the commits that follow the `known` state, until the next version does not exist.
     ///
-    /// Returns `None` if the caller must load the catalog in full. That happens at a damaged commit, at a seal (the marker with which a
-    /// repair ends the old commits), or if `known` is too old. After a long time, later commits may have been cleaned up, and a suspended
-    /// writer may have reused their version numbers.
+    /// Returns `None` if the caller must load the catalog in full:
+    ///
+    /// - A commit is damaged.
+    /// - A repair has stored a marker that ends this sequence of commits.
+    /// - `known` is too old. The commits after it may have been cleaned up, and a suspended writer may have reused their version numbers.
     async fn catch_up(
         &self,
         tenant: &TenantId,
@@ -197,8 +199,8 @@ impl CatalogStore {
         commit_ids: &mut CommitIds,
         repairing: &mut RepairContext,
     ) -> Result<ConfirmedState, CatalogError> {
-        // Take the last state that this process saw before listing the catalog, not after. If the listing then ends below that state's
-        // version, commits were really lost.
+        // Fetch the last state that this process has seen first, and list the catalog afterwards. In this order, the listing must reach at
+        // least that state's version. If it does not, commits were really lost.
         repairing.known = self.cache_for(tenant).last_seen(tenant);
         let mut has_read_twice = false;
         for _ in 0..LOAD_ATTEMPTS_MAX {

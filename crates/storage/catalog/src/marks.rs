@@ -1,8 +1,8 @@
 //! An *open mark* is a catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet
 //! (docs/design/tenants.md#open-marks).
 //!
-//! A mark is stored in the map of watermarks (the last flushed segment of each log), under a key that names no real log. Earlier releases
-//! keep unknown keys of that map in their checkpoints, whereas they would drop a new field.
+//! The catalog has a map from each log's name to its last flushed segment. A mark is stored in that map, under a key that names no real
+//! log. Earlier releases keep unknown keys of that map in their checkpoints, whereas they would drop a new field.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -34,13 +34,13 @@ impl OpenLogMark {
         Some(self.log.as_str()).filter(|log| *log != ANY_LOG)
     }
 
-    /// Returns the name of the ingester that writes the marked [`log_name`](Self::log_name).
+    /// Returns the name of the ingester whose write-ahead log may hold unflushed rows. Returns `None` if this marker applies to all logs.
     pub fn ingester(&self) -> Option<&str> {
         Some(self.log_name()?.split_once('/')?.0)
     }
 
-    /// Returns the key under which this entry is stored. A commit lists the key in `covered` to add the entry, and in `drop_logs` to remove
-    /// it.
+    /// Returns the key under which this marker is stored in the catalog. To add the marker, a commit lists the key in its field `covered`.
+    /// To remove it, a commit lists the key in `drop_logs`.
     pub(crate) fn key(&self) -> String {
         format!("{PREFIX}{}/{}", self.log, self.id)
     }
@@ -62,11 +62,11 @@ impl fmt::Display for OpenLogMark {
 }
 
 impl Commit {
-    /// Creates a commit that adds the entries `open`, removes the entries `close`, and changes no blocks. Each entry says that a
+    /// Creates a commit that adds the entries `markers_to_add`, removes the entries `markers_to_remove`, and changes no blocks. Each entry says that a
     /// write-ahead log may hold unflushed rows.
-    pub fn for_open_log_marks(open: &[OpenLogMark], close: &[OpenLogMark]) -> Self {
-        let covered = open.iter().map(|mark| (mark.key(), (0, 1))).collect();
-        Self { covered, drop_logs: close.iter().map(OpenLogMark::key).collect(), ..Self::default() }
+    pub fn for_open_log_marks(markers_to_add: &[OpenLogMark], markers_to_remove: &[OpenLogMark]) -> Self {
+        let covered = markers_to_add.iter().map(|mark| (mark.key(), (0, 1))).collect();
+        Self { covered, drop_logs: markers_to_remove.iter().map(OpenLogMark::key).collect(), ..Self::default() }
     }
 }
 
@@ -79,10 +79,10 @@ impl CatalogState {
 }
 
 impl CatalogStore {
-    /// Generates a new [`OpenLogMark`], which says that the write-ahead log `log` may hold unflushed rows. It takes effect only once a commit
+    /// Generates a new [`OpenLogMark`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only once a commit
     /// has added it to the catalog.
-    pub fn new_open_log_mark(&self, log: &str) -> OpenLogMark {
-        OpenLogMark { log: log.to_owned(), id: self.new_id() }
+    pub fn new_open_log_mark(&self, log_name: &str) -> OpenLogMark {
+        OpenLogMark { log: log_name.to_owned(), id: self.new_id() }
     }
 
     /// Generates an [`OpenLogMark`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other marks

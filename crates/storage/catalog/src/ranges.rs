@@ -1,5 +1,6 @@
-//! Set operations that show whether two blocks hold the same rows, without reading their tables. A block's rows are described by its log
-//! ranges (segments of write-ahead logs) and its shard (a hash range of services).
+//! Set operations that show whether two blocks hold the same rows, without reading their tables. A block's metadata describes its rows in
+//! two ways. Its log ranges say from which segments of write-ahead logs they come. Its shard says which subset of the services they belong
+//! to.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +8,16 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 
-/// Whether the block is one of several that a single flush wrote, other than the last one. Such a block is never merged.
+/// Whether a flush wrote several blocks, and this block is one of them but not the last. Such a block is never merged.
 ///
-/// A flush starts another block when one reaches `PARTITIONS_MAX` partitions, so the block is recognised by its number of partitions. The
-/// threshold is lower than that maximum, because a delete can remove some partitions.
+/// A flush starts another block when one reaches `PARTITIONS_MAX` partitions, so a very high number of partitions identifies such a block.
+/// More than half of the maximum is enough, because a delete request can remove some partitions later.
 pub fn is_non_final_block_of_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
 }
 
-/// A set of rows, stored as pairs of a shard (a hash range of services) and ranges of write-ahead log segments. A row is in the set if, for
-/// one pair, its service is in the shard and its segment is in one of the ranges.
+/// A set of profile rows, described by their origin instead of being listed. Each entry pairs a shard, which is a subset of the services,
+/// with ranges of write-ahead log segments. It stands for all rows of those services in those segments.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RowSet(Vec<(Shard, Vec<LogRange>)>);
 
@@ -72,16 +73,16 @@ pub(crate) fn any_overlap(a: &[LogRange], b: &[LogRange]) -> bool {
     a.iter().any(|a| b.iter().any(|b| a.overlaps(b)))
 }
 
-/// Whether two blocks may contain the same rows. That is the case if both their shards (hash ranges of services) and their ranges of the
-/// write-ahead log overlap.
+/// Whether two blocks may contain the same rows. That is the case if they can have a service in common, and their ranges of write-ahead
+/// logs overlap.
 pub(crate) fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
     a.shard.overlaps(b.shard) && any_overlap(&a.log_ranges, &b.log_ranges)
 }
 
 /// Returns the indexes of all pairs of blocks that [may contain the same rows](share_rows). A pair can occur more than once.
 ///
-/// A time window can be split into many shards (blocks with a hash range of the services), which all have the same log ranges. So a block
-/// is compared only with blocks of the same shard, or of a larger shard that contains it.
+/// The data of one time range can be split by service into many blocks, which all have the same log ranges. To avoid comparing all of
+/// these, a block is compared only with blocks whose subset of the services equals or contains its own.
 pub(crate) fn overlapping_block_pairs(blocks: &[&BlockMeta]) -> Vec<(usize, usize)> {
     let mut by_shard: BTreeMap<Shard, Vec<usize>> = BTreeMap::new();
     for (at, meta) in blocks.iter().enumerate() {

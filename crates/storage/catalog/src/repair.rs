@@ -34,12 +34,12 @@ const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 /// Upper bound of the random offset that is added to the version of a repaired catalog.
 const VERSION_SPREAD: u128 = 1 << 20;
 
-/// What this process knows in addition to the stored catalog when it repairs that catalog. It also collects the blocks that the repair
-/// adds.
+/// The input and output of a catalog repair. The input is what this process knows beyond the stored catalog. The output is the list of
+/// blocks that the repair has added.
 #[derive(Debug, Default)]
 pub(crate) struct RepairContext {
-    /// The last catalog state that this process saw before the repair. Only its version and its watermarks (the last flushed segment of
-    /// each log) are reliable, because the cache may have evicted the rest.
+    /// The last catalog state that this process saw before the repair. Only its version and the last flushed segment of each write-ahead
+    /// log are reliable, because the cache may have evicted the rest.
     pub(crate) known: Option<Arc<CatalogState>>,
     /// Why the caller believes that commits were lost, although all stored commits are readable. It is cleared once any process has
     /// repaired the catalog.
@@ -104,11 +104,11 @@ impl CatalogStore {
         Ok(audit.adoptable.into_iter().filter(|meta| !state.lists_block(meta.ulid)).collect())
     }
 
-    /// Repairs a catalog that has lost commits. `evidence` describes how the caller detected the loss. Returns the
+    /// Repairs a catalog that has lost commits. `evidence_of_loss` describes how the caller detected the loss. Returns the
     /// blocks that became live, and the new state.
     #[boxed]
-    pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
-        self.repair_if_damaged(tenant, Some(evidence)).await
+    pub async fn repair(&self, tenant: &TenantId, evidence_of_loss: String) -> Result<RepairOutcome, CatalogError> {
+        self.repair_if_damaged(tenant, Some(evidence_of_loss)).await
     }
 
     /// Reads the catalog from its stored checkpoint and commits. Repairs it if it is damaged, or if there is `evidence` of lost commits.
@@ -167,8 +167,8 @@ impl CatalogStore {
             .then(|| format!("the catalog is missing, although {} blocks exist", audit.inventory.blocks().count()))
     }
 
-    /// Whether the writer of an uploaded block should have committed it by now. The block's age is taken from the timestamp in its id, or
-    /// from `seen_for`, the time for which it was observed outside the catalog.
+    /// Whether the writer of an uploaded block should have committed it by now. `seen_for` is how long the block has been seen in the
+    /// bucket without being in the catalog. The commit is overdue if either that time or the age of the block's id reaches the limit.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
         seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.unix_ms_ago(within))
@@ -211,8 +211,8 @@ impl CatalogStore {
             damage.note(keys::catalog_folder(tenant), proof);
         }
         self.apply_audit(&mut state, &audit, &damage, &known);
-        // If another process has already begun a repair, its marker (`seal`) names the version of the repaired catalog. Finish the repair
-        // under that version.
+        // If another process has already begun a repair, it has stored the marker `seal`. That marker names the version that the repaired
+        // catalog must have, so finish the repair under that version.
         state.version = seal.unwrap_or(own_seal).continues_at;
         state.id = Some(self.new_id());
         let stored = match sealed {
@@ -230,8 +230,8 @@ impl CatalogStore {
         repairing.adopted.extend(audit.adoptable.iter().map(|meta| meta.ulid));
         let Err(error) = stored else { return Ok(None) };
         warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored; queries use it from memory, and storing it will be retried");
-        // The repair exists only in memory, so go back to the old version number. A repair that is stored later then has a higher version
-        // than this state.
+        // The repaired catalog exists only in memory, so give it the version number from before the repair. A repair that is stored later
+        // then has a higher version, and replaces this state.
         state.version = (next - 1).max(known.version);
         Ok(Some(ConfirmedState { store_error: Some(error.into()), ..ConfirmedState::listed(state, listed_at) }))
     }
@@ -244,15 +244,15 @@ impl CatalogStore {
         now_us.max(version.saturating_add(1)).saturating_add(offset)
     }
 
-    /// Updates `state` with the result of an audit, which compares the catalog with the stored blocks. It adds and drops blocks, raises
-    /// each log's watermark (its last flushed segment), and records which rows are lost. `known` is the last state that this process saw
+    /// Updates `state` with the result of an audit, which compares the catalog with the stored blocks. It adds and drops blocks, raises the
+    /// last flushed segment of each write-ahead log, and records which rows are lost. `known` is the last state that this process saw
     /// before the repair.
     pub(crate) fn apply_audit(&self, state: &mut CatalogState, audit: &Audit, damage: &Damage, known: &CatalogState) {
         // Restore the format, because the commit that upgraded it may be among the lost commits.
         state.raise_format(audit.adoptable.iter().map(|meta| meta.version).fold(known.format, u32::max));
         for block in &audit.displaced {
-            // Do not add the block to `removed`, whose files are deleted after a fixed delay. A block that the catalog does not list at all
-            // is deleted only once its rows are proved to be unneeded.
+            // Drop the block from the catalog without adding it to `removed`. The files of a block in `removed` are deleted after a fixed
+            // delay. Without that entry, they are deleted only once their rows are proved to be unneeded.
             state.blocks.remove(block);
         }
         for meta in &audit.adoptable {
@@ -260,8 +260,8 @@ impl CatalogStore {
             state.reasons.remove(&meta.ulid);
             state.insert(meta);
         }
-        // Raise each log's watermark (its last flushed segment) past all rows that are in blocks, were deleted, or counted as flushed
-        // before. An ingester would otherwise replay those rows from its write-ahead log.
+        // Record all rows as flushed that are in blocks, were deleted, or counted as flushed before the repair. An ingester would otherwise
+        // replay those rows from its write-ahead log.
         let before = state.covered.clone();
         let held = state.blocks.values().flat_map(|meta| &meta.log_ranges);
         let ends = held.chain(audit.erased.ranges()).map(|range| (&range.log, &range.to));
@@ -273,8 +273,8 @@ impl CatalogStore {
             // The beginning of the catalog's history is missing, so rows that were lost cannot be distinguished from rows that expired.
             state.lost.clear();
         } else {
-            // Look at the log segments between each old watermark and the raised one. Their rows now count as flushed, so they are lost
-            // unless a block holds them or a delete has removed them.
+            // Check the segments of the write-ahead logs that this repair has newly recorded as flushed. No ingester will replay their
+            // rows. So these rows are lost, unless a block holds them or a delete request has removed them.
             let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
@@ -293,8 +293,8 @@ impl CatalogStore {
             // some.
             state.marks = [self.new_mark_for_all_logs()].into();
             state.unexplained.extend(audit.blocks_without_meta());
-            // Raise the floor (the block id at or below which no block can be added), because a lost commit may have raised it. Never raise
-            // it past the newest block, in case the clock is wrong.
+            // The catalog accepts only new blocks whose id is above `floor`. Raise that limit, because a lost commit may have raised it.
+            // Never raise it past the id of the newest block, in case the clock is wrong.
             let floor_ms = u64::try_from(self.unix_ms_ago(self.inner.config.orphan_grace)).unwrap_or(0);
             let newest = stored.last().copied().unwrap_or(Ulid::nil());
             state.floor = state.floor.max(Ulid::from_parts(floor_ms, 0).min(newest));
@@ -303,17 +303,17 @@ impl CatalogStore {
 
     pub(crate) fn report_adoption(&self, tenant: &TenantId, block: Ulid) {
         self.inner.metrics.rescued_blocks.inc();
-        warn!(%tenant, %block, "adding a stored block to the catalog, because its rows are in no live block");
+        warn!(%tenant, %block, "adding a stored block to the catalog, because no block that the catalog lists contains its rows");
     }
 
     fn report_repair(&self, tenant: &TenantId, state: &CatalogState, audit: &Audit, damage: &Damage) {
         for (key, reason) in &damage.objects {
             self.inner.metrics.damaged_objects.inc();
-            error!(%tenant, key, reason, "the catalog is damaged, and is repaired from the blocks");
+            error!(%tenant, key, reason, "the catalog is damaged, and is repaired from the blocks that are stored in the bucket");
         }
         audit.adoptable.iter().for_each(|meta| self.report_adoption(tenant, meta.ulid));
         for block in &audit.displaced {
-            warn!(%tenant, %block, "the repair removed a block from the catalog, because other blocks or a delete have replaced it");
+            warn!(%tenant, %block, "the repair removed a block from the catalog, because other blocks now hold its rows or a delete request has removed them");
         }
         for LogRange { log, from, to, .. } in &state.lost {
             error!(%tenant, log, from, to, "profiles are lost: no block contains these segments of the write-ahead log");

@@ -75,19 +75,20 @@ impl<'a> Selection<'a> {
         self.rivals[at].iter().copied()
     }
 
-    /// Returns the rows of a candidate that no selected block holds.
+    /// Returns the rows of the candidate block `at` that are in none of the blocks selected for the repaired catalog.
     pub(crate) fn rows_left_out(&self, at: usize) -> RowSet {
         self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows that would be missing without the candidate block `at`. Two kinds of rows are subtracted from its rows. These are
-    /// the rows of overlapping candidates whose state is in `choices`, and the rows of blocks that a delete has emptied.
+    /// Returns the rows of the candidate block `at` that no other candidate holds. Only candidates whose selection state is one of
+    /// `choices` are considered. Rows of blocks that a delete request has emptied are left out too, because they are no longer needed.
     fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> RowSet {
         let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
         let meta = &self.candidates[at].meta;
         let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
-        // The rows of blocks that a delete has emptied are normally subtracted. Skip that if this block is one of several from the same
-        // flush. The emptied block may be the last one of that flush, which has the same log ranges but different services.
+        // Rows of a block that a delete request has emptied are not needed, so they are normally subtracted. Do not subtract them if this
+        // block is one of several from one flush. The emptied block may be the last block of that flush, which has the same log ranges but
+        // different services.
         if is_non_final_block_of_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
@@ -104,9 +105,9 @@ impl<'a> Selection<'a> {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // A split replaces source blocks by several smaller ones, and may have been interrupted after writing only some of them. Such a
-            // partial result looks like any other block. Selecting it excludes the source blocks, and so drops their remaining rows. So
-            // undo the choice if it has left rows out.
+            // The compactor can split blocks into several smaller ones, and may be interrupted after writing only some of them. Each
+            // written block looks complete. Selecting it excludes the original blocks, which hold the rows of the unwritten blocks too. So
+            // undo the selection if it leaves any rows out.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
@@ -143,7 +144,8 @@ impl<'a> Selection<'a> {
         affected
     }
 
-    /// Whether the candidate is excluded although some of its rows are in no selected or undecided block.
+    /// Whether excluding the candidate block `at` loses rows. That is the case if it is excluded, and some of its rows are in no block that
+    /// is selected or still undecided.
     fn is_left_out(&self, at: usize) -> bool {
         self.choices[at] == Choice::Excluded && !self.rows_not_held_by(at, &[Choice::Open, Choice::Selected]).is_empty()
     }

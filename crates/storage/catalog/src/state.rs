@@ -1,4 +1,4 @@
-//! The state of a catalog at one version, and which commits are valid on it.
+//! The state of a catalog at one version, and the checks of whether a commit can be applied to that state.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -70,20 +70,20 @@ impl Default for CatalogState {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCommit {
     /// The commit removes a block that another commit has already removed.
-    #[error("cannot remove block {block} from the catalog, because it is not a live block")]
+    #[error("cannot remove block {block} from the catalog, because it was already removed or was never added")]
     NotLive {
         /// Id of the block.
         block: Ulid,
     },
     /// The commit adds a block that is already in the catalog.
-    #[error("cannot add block {block} to the catalog, because it is already a live block")]
+    #[error("cannot add block {block} to the catalog, because the catalog already lists it")]
     Live {
         /// Id of the block.
         block: Ulid,
     },
     /// The commit adds a block so late that its files may already have been deleted as garbage. The block must be built again.
     #[error(
-        "cannot add block {block}, because the catalog accepts only block ids above {floor}: write the block again"
+        "cannot add block {block}, because it was committed too late: the catalog now accepts only block ids above {floor}, so the block must be written again with a new id"
     )]
     BelowFloor {
         /// Id of the block.
@@ -91,10 +91,9 @@ pub enum InvalidCommit {
         /// The id at or below which the catalog accepts no new blocks.
         floor: Ulid,
     },
-    /// The commit's range of write-ahead log segments is empty, or does not start at the log's watermark (the last segment that is already
-    /// in blocks).
+    /// The commit's range of write-ahead log segments is empty, or does not begin right after the last segment that is already in blocks.
     #[error(
-        "cannot commit the segments after {from} up to {to} of the write-ahead log {log}: the range must be non-empty and start after segment {at}, the last one that is already in blocks"
+        "cannot record the segments ({from}, {to}] of the write-ahead log {log} as stored in blocks: the range must be non-empty and start right after segment {at}, the last one that is already in blocks"
     )]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -126,8 +125,8 @@ impl CatalogState {
     /// Adds a block to the set that queries read. From catalog format 2 on, only a shortened form of its metadata is kept.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
         let mut entry = if self.is_format_2_or_later() { to_catalog_entry(meta) } else { Arc::clone(meta) };
-        // When the services of a time window are split over several blocks (shards), these blocks have equal lists of log ranges. The lists
-        // can be long, so sharing one copy saves most of the entries' memory.
+        // If the data of one time range is split by service into several blocks, these blocks have equal lists of log ranges. The lists can
+        // be long, so sharing one copy saves most of the memory of their catalog entries.
         let mut newest =
             self.blocks.values().rev().take(if meta.shard.has_all_services() { 0 } else { RANGES_COMPARED });
         if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
@@ -137,12 +136,12 @@ impl CatalogState {
     }
 
     /// Returns the number of the last segment of a write-ahead log whose rows are in blocks (the watermark), or 0 for an unknown log.
-    pub fn watermark(&self, log: &str) -> u64 {
-        self.covered.get(log).copied().unwrap_or(0)
+    pub fn watermark(&self, log_name: &str) -> u64 {
+        self.covered.get(log_name).copied().unwrap_or(0)
     }
 
-    /// Returns the current value for a key of [`Commit::covered`]. If the key names a write-ahead log, that is the log's last flushed
-    /// segment. If it names an [`OpenLogMark`], it is 1 if the catalog has that mark, and 0 otherwise.
+    /// Returns the value that the catalog currently has for a key of [`Commit::covered`]. For the name of a write-ahead log, that is the
+    /// log's last flushed segment. For the key of an [`OpenLogMark`], it is 1 if the catalog contains that marker, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
         OpenLogMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
     }
@@ -211,7 +210,7 @@ impl CatalogState {
         }
         if let Some((after, id)) = stored.after.zip(self.id).filter(|(after, id)| after != id) {
             return Err(format!(
-                "the catalog commit names {after} as the previous commit, but the previous version ({}) was written by commit {id}",
+                "the catalog commit does not continue the stored history: it follows commit {after}, but the previous catalog version ({}) was written by commit {id}",
                 self.version
             ));
         }
@@ -220,8 +219,8 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Applies a commit without checking it, because an earlier commit was lost. Blocks are added and removed as usual, and a log's
-    /// watermark (its last flushed segment) never decreases. Rows that the lost commit had flushed are recorded as lost, until a block that
+    /// Applies a commit without checking it, because an earlier commit was lost. Blocks are added and removed as usual. The last flushed
+    /// segment of a write-ahead log never moves backwards. Rows that the lost commit had flushed are recorded as lost, until a block that
     /// holds them is found.
     pub(crate) fn apply_after_damage(&mut self, stored: &StoredCommit) {
         let mut stored = stored.clone();
@@ -254,8 +253,8 @@ impl CatalogState {
             self.reasons.extend(commit.reason.map(|reason| (*block, reason)));
         }
         for meta in &commit.add {
-            // Lost log ranges count as found again only if the block holds all services. A shard (a block with only some services) has just
-            // a part of the rows in its log ranges. A repair checks whether other shards hold the rest.
+            // If the added block holds all services, the rows in its log ranges no longer count as lost. A block with a subset of the
+            // services has only some of those rows, so they stay lost here. A repair checks whether other blocks hold the rest.
             if meta.shard.has_all_services() {
                 self.lost = subtract(&self.lost, &meta.log_ranges);
             }
@@ -326,8 +325,8 @@ struct Checkpoint {
     unexplained: BTreeSet<Ulid>,
 }
 
-/// Blocks that cover the same ranges of write-ahead logs, but each hold a different shard (hash range) of the services. A checkpoint stores
-/// the ranges once per group, because with hundreds of ingesters they are most of a block's entry.
+/// A group of blocks that have the same ranges of write-ahead logs, but different subsets of the services. A checkpoint stores the ranges
+/// once per group. With hundreds of ingesters, the ranges would otherwise be most of each block's entry.
 #[derive(Serialize, Deserialize)]
 struct ShardGroup {
     log_ranges: LogRanges,

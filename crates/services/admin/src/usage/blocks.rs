@@ -70,8 +70,8 @@ impl BlockCounter<'_> {
         let mut counts = BTreeMap::<String, u64>::new();
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
-        // Two blocks can contain the same profile only if their shards (subsets of the tenant's services) overlap. So group each block
-        // under the widest shard that contains its own.
+        // A block's shard is the subset of the tenant's services that it holds. Two blocks can contain the same profile only if their
+        // shards overlap. So form groups of blocks: each block goes under the largest shard in use that contains the block's shard.
         for block in blocks {
             let largest = blocks
                 .iter()
@@ -95,7 +95,7 @@ impl BlockCounter<'_> {
                             error @ (ReadError::Damaged { .. }
                             | ReadError::Storage { source: StorageError::NotFound { .. }, .. }),
                         ) => {
-                            warn!(%tenant, error = &error as &dyn std::error::Error, "the usage of a day is an estimate, because a block cannot be read");
+                            warn!(%tenant, error = &error as &dyn std::error::Error, "the number of profiles in the usage report is an estimate for one day, because a block cannot be read");
                             damaged.insert(block.ulid, *block);
                         }
                         Err(error) => {

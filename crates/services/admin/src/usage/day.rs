@@ -72,8 +72,8 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since the last usage count, but only if new profiles have arrived too. In that case, the
-    /// removal would hide the new profiles from a simple count.
+    /// Returns the blocks that were removed since the last usage count. Returns an empty list unless new profiles have arrived too. If both
+    /// happened, the day's total alone cannot show how many profiles are new.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
         let has_new_profiles = ranges.any(|range| self.log_ends.get(&range.log).is_none_or(|end| range.to > *end));

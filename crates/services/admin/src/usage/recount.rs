@@ -1,4 +1,4 @@
-//! Updates a tenant's monthly usage statements. Any process can safely do this at any time.
+//! Updates the stored records of a tenant's usage per month. Any process can safely do this at any time.
 
 use std::collections::BTreeSet;
 
@@ -87,7 +87,8 @@ impl AdminService {
         let has_open_day = days.last().is_some_and(|day| *day >= first_open_day);
         let end_day = if has_open_day { i64::MAX } else { first_open_day };
         let meters = self.read_meters(0..=end_day - 1, Some(tenant)).await?;
-        // Only recent days can have rows in the ingesters. If the flush fails, count the existing blocks anyway.
+        // The ingesters can hold unflushed rows only for recent days, so flush only if such a day is counted. If the flush fails, count the
+        // existing blocks anyway.
         if has_open_day {
             self.flush(tenant).await.ok();
         }
@@ -113,8 +114,8 @@ impl AdminService {
         let life = &self.deps.directory.life_of(tenant);
         for month in months {
             let update = |before: Statement| async move {
-                // Read the catalog after the monthly usage statement. The count then never uses an older catalog version than the previous
-                // count did.
+                // Read the catalog only after the stored usage of the month has been read. This count then never uses an older catalog
+                // version than the count that stored that usage.
                 let state = self.deps.catalog.load_without_listing(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
@@ -165,7 +166,8 @@ impl AdminService {
 }
 
 impl Occasion<'_> {
-    /// Returns the blocks that are still about to be removed after this usage count. `before` is what the previous count recorded.
+    /// Returns the ids of the blocks whose removal is announced but not finished once this usage count ends. `before` is what the previous
+    /// count recorded.
     fn list_leaving(self, before: Option<PendingRemoval>) -> BTreeSet<Ulid> {
         let mut leaving = before.unwrap_or_default().blocks;
         match self {
@@ -177,8 +179,8 @@ impl Occasion<'_> {
     }
 }
 
-/// Counts profiles before a delete or the retention removes them, because they are billed too. Billing must not block the removal, so a
-/// failure is only reported.
+/// Counts profiles for billing before a delete request or the retention removes them, because removed profiles are billed too. Billing must
+/// not block the removal, so a failure is only reported.
 #[async_trait]
 impl DerivedDataStore for AdminService {
     async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {

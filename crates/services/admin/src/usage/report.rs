@@ -39,7 +39,8 @@ impl AdminService {
         grouping: Grouping,
     ) -> Result<Vec<UsageRow>, StatusError> {
         let directory = &self.deps.directory;
-        // The list of tenants must be readable, because it distinguishes the current tenant from removed tenants with the same name.
+        // Fail if the list of tenants is unreadable. The report needs that list to distinguish the current tenant from removed tenants with
+        // the same name.
         directory.state.read().check()?;
         let meters = self.read_meters(month.days(), only).await?;
         let mut rows = Vec::new();

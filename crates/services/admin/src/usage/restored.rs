@@ -32,16 +32,16 @@ impl RestoredProfilesRecorder {
     }
 
     /// Records the profiles of a block that is about to be restored. Call it before the block is committed. The block's files are read from
-    /// the tenant `owner` in `bucket`, and `state` is the catalog that will receive it.
+    /// the tenant `source_tenant` in `bucket`, and `target_catalog` is the catalog that will receive it.
     #[boxed]
     pub async fn record_block_before_restore(
         &mut self,
         bucket: &Bucket,
-        owner: &TenantId,
+        source_tenant: &TenantId,
         block: &BlockMeta,
-        state: &CatalogState,
+        target_catalog: &CatalogState,
     ) -> Result<(), StatusError> {
-        // Hourly sums are not billed by the profile.
+        // Skip a block whose profiles were replaced by one sum per hour, because such sums are not billed as profiles.
         if block.is_hourly || block.profile_count() == 0 {
             return Ok(());
         }
@@ -53,12 +53,12 @@ impl RestoredProfilesRecorder {
                     format_error_chain(&error)
                 ))
             };
-            let mut gained = read_ids(bucket, owner, block, times).await.map_err(failed)?;
+            let mut gained = read_ids(bucket, source_tenant, block, times).await.map_err(failed)?;
             gained.retain(|_, ids| !ids.is_empty());
             if gained.is_empty() {
                 continue;
             }
-            let stored = if self.begun_days.insert(day) { Some(self.count_stored(state, day).await?) } else { None };
+            let stored = if self.begun_days.insert(day) { Some(self.count_stored(target_catalog, day).await?) } else { None };
             let credit = |statement: &mut Statement| {
                 let usage = statement.days.entry(to_date(day).to_string()).or_default();
                 if let Some(stored) = &stored {
@@ -87,8 +87,8 @@ impl DayUsage {
     /// Brings the day's profile counts up to date before a restore, so that the next usage count sees the restored profiles as an increase.
     /// `stored` has the current number of profiles per service.
     fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
-        // The stored usage shortens long service names, and combines the services that exceed its limit into one entry. Apply the counts to
-        // a copy first, so that they get the same names.
+        // The stored usage shortens long service names. If there are too many services, it also combines the surplus ones into one entry.
+        // Apply the new counts to a copy first, so that they end up under the same names as the stored counts.
         let mut counted = self.clone();
         counted.set_stored(stored.clone());
         for (name, service) in &mut self.services {
@@ -99,8 +99,7 @@ impl DayUsage {
                 service.removed_profiles += service.stored_profiles - now;
                 service.stored_profiles = now;
             }
-            // Account for profiles that an earlier restore has added. Newly pushed profiles are left to the next full usage count, which
-            // also reads the usage counters.
+            // Add only the profiles that an earlier restore has brought back. Newly pushed profiles are added by the next full usage count.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
             // If an earlier restore recorded more profiles than it added, it was interrupted. Stop expecting the rest.
             service.restoring_profiles = 0;

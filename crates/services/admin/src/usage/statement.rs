@@ -51,7 +51,7 @@ impl std::fmt::Display for Month {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Statement {
-    /// The in-memory usage counters of all days before this day have been copied into this monthly record.
+    /// The first day whose usage counters have not been copied into this monthly record yet, in days since the Unix epoch.
     pub(super) metered_before: i64,
     /// The usage of each day, by date.
     pub(super) days: BTreeMap<String, DayUsage>,
@@ -81,8 +81,8 @@ pub(super) struct DayUsage {
 pub(super) struct PendingRemoval {
     /// The blocks that are about to be removed or rewritten. The catalog still listed them at the last usage count.
     pub(super) blocks: BTreeSet<Ulid>,
-    /// For each write-ahead log, the last segment that the day's blocks covered at the last usage count. A block with a later segment has
-    /// new profiles.
+    /// For each write-ahead log, the number of the last segment that was in the day's blocks at the last usage count. A block with a later
+    /// segment therefore has new profiles.
     pub(super) log_ends: BTreeMap<String, u64>,
 }
 
@@ -116,20 +116,20 @@ pub(super) struct ServiceUsage {
     pub(super) stored_profiles: u64,
     /// The number of profiles that a delete request or the retention had removed when the usage was last counted.
     pub(super) removed_profiles: u64,
-    /// The stored or removed profiles that came from a backup, and are not billed.
+    /// The number of stored or removed profiles that came from a backup. These profiles are not billed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restored_profiles: u64,
     /// The number of profiles that a restore has said it will add, but that no usage count has found in blocks yet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restoring_profiles: u64,
     pub(super) stored_bytes: u64,
-    /// The values of the usage counters at the last count.
+    /// The values that the processes' usage counters had when the usage was last counted.
     pub(super) metered: Work,
 }
 
 impl ServiceUsage {
-    /// Handles an increase of `gained` profiles: marks them as restored, up to the number that a restore has said it will add. Returns how
-    /// many were marked.
+    /// Counts up to `gained` newly found profiles as restored from a backup. The limit is the number of profiles that a restore has
+    /// announced and that are still expected. Returns how many were counted as restored.
     pub(super) fn note_restored(&mut self, gained: u64) -> u64 {
         let arrived = self.restoring_profiles.min(gained);
         self.restoring_profiles -= arrived;

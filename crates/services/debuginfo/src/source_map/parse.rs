@@ -109,7 +109,7 @@ impl SourceMap {
                 .into_iter()
                 .try_for_each(|it| self.add(it.map, offset.shift(it.offset.line, it.offset.column)));
         }
-        let mappings = raw.mappings.ok_or("the file has neither mappings nor sections")?;
+        let mappings = raw.mappings.ok_or("the source map has neither mappings nor sections: it needs the field `mappings` or `sections`")?;
         let first_source = self.sources.len();
         let first_name = self.names.len();
         let root = raw.source_root.filter(|root| root.len() <= super::TEXT_BYTES_MAX).unwrap_or_default();
@@ -169,7 +169,7 @@ fn add_numbers(segment: &str, sums: &mut [i64; 5]) -> Result<usize, &'static str
     let mut shift = 0_u32;
     for byte in segment.bytes() {
         let digit = base64_digit(byte).ok_or("the field `mappings` has a character that is not Base64")?;
-        // Any number of leading zeros is allowed.
+        // Check for overflow only if the digit is not zero, because a number may be padded with any number of zero digits.
         if digit & 31 != 0 {
             bits |= (shift <= 30)
                 .then(|| i64::from(digit & 31) << shift)

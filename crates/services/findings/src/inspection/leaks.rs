@@ -15,8 +15,8 @@ use crate::reader::{ProfiledFleet, run_blocking};
 const LEAKS_MAX: usize = 3;
 
 impl Inspection<'_> {
-    /// Whether the service needs a leak check outside the regular schedule. That is the case if it has never had one, or if the last check
-    /// came too early and enough profiles should exist by now.
+    /// Whether the service needs a leak check outside the regular schedule. It does if it has never been checked for leaks. It also does if
+    /// the last check had too few profiles, and enough should exist by now.
     pub(super) fn awaits_leak_check(&self) -> bool {
         match self.known.leak_coverage.get(&service_key(self.service)) {
             None => self.inventory.can_show_leaks(),
@@ -40,7 +40,8 @@ impl Inspection<'_> {
             self.find_blocked(&profiled, changes).await?;
             coverages.push(DetectableLeaks::All);
         }
-        // Record which leaks this check could have detected. If the service's profile types differ in that, record the weakest result.
+        // Record which leaks this check had enough profiles to detect. If that differs between the service's profile types, record the type
+        // that allowed the least.
         if let Some(least) = coverages.into_iter().min() {
             changes.push(DocumentChange::LeaksChecked(service_key(self.service), least));
         }

@@ -14,8 +14,8 @@ use crate::reader::{ProfiledFleet, select_service};
 
 /// How often to search for regressions that did not come with a new release. Regressions that are already open are measured every hour.
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
-/// How far back the search for regressions reads. It covers the earlier profiles with which a change is compared, and the time in which the
-/// previous version may have stopped.
+/// How far into the past the search for regressions reads profiles. It includes the history with which a new version is compared. Two more
+/// hours are added, because the previous version may have stopped before the new one began.
 const LOOK_BACK_MS: i64 = REGRESSION_HISTORY_MS + 2 * HOUR_MS;
 /// Once a day, the search for regressions reaches this far back, to find costs that grow gradually.
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
@@ -44,8 +44,8 @@ impl Inspection<'_> {
             self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
             until_ms,
         );
-        // A version that awaits its verdict may have stopped running, and so may its whole service. It is then missing from the list of
-        // recent versions, so list the versions of the whole search range.
+        // A version that awaits its verdict may no longer be running. It is then missing from the list of recent versions. In that case,
+        // query the service's versions again for the whole time range of the search.
         let inventory = match due.keys().all(|rollout| self.inventory.rollouts.contains(rollout)) {
             true => self.inventory.clone(),
             false => self.reader.list_services(&selector, window).await?.remove(self.service).unwrap_or_default(),
@@ -56,8 +56,8 @@ impl Inspection<'_> {
             MeasuredResource::Wall
         };
         for subject in [time, MeasuredResource::Allocations] {
-            // CPU or wall time is checked first. If that check has found a regression or needs more profiles, allocations need not be
-            // checked.
+            // CPU time or wall time is checked before allocations. If that first check has found a regression or needs more profiles, skip
+            // the check of allocations.
             let is_settled = |it: &RolloutResult| {
                 matches!(it.rollout.outcome, RolloutOutcome::Fail(_) | RolloutOutcome::Open(NoVerdictReason::TooYoung))
             };

@@ -17,7 +17,8 @@ const RETRY_MS: i64 = 15 * MINUTE_MS;
 /// The verdicts in order of precedence. A release gets the first one in this list that any of its environments has.
 const PRECEDENCE: [Verdict; 4] = [Verdict::Fail, Verdict::Pending, Verdict::Pass, Verdict::NotJudged];
 
-/// Maps each version and environment that is due for a check to its outcomes, one per measurement.
+/// The results of the regression checks that are due, keyed by version and environment. Each key has one result per measurement, such as
+/// CPU time or allocations.
 pub(super) type DueRollouts = BTreeMap<(String, String), Vec<RolloutResult>>;
 
 /// The result of checking one version in one environment (a rollout) for one measurement, such as CPU time.
@@ -42,8 +43,8 @@ impl Inspection<'_> {
             let Some(stored @ StoredRelease { release, .. }) = self.known.find_release(self.service, version) else {
                 return true;
             };
-            // A check that a client has requested judges a release again only if it began within the requested range. That check does not
-            // read the profiles before earlier releases.
+            // If a client has requested this check, judge a release again only if the release began within the requested time range. For an
+            // earlier release, the profiles to compare it with are not read.
             let is_again = |verdict: Verdict, since_ms: i64| {
                 is_due(stored) && !verdict.is_final() || is_refresh && since_ms >= self.span.from_ms
             };
@@ -64,8 +65,8 @@ impl Inspection<'_> {
         due.into_iter().map(|rollout| (rollout, Vec::new())).collect()
     }
 
-    /// Returns the earliest time at which a version that still awaits its verdict began to run in an environment. Returns the start of the
-    /// checked time range if that is earlier.
+    /// Returns the earliest start time of the service's releases that still await a verdict in some environment. The result is never later
+    /// than the start of the checked time range.
     pub(super) fn find_oldest_pending_ms(&self) -> i64 {
         let environments = self.list_known().flat_map(|stored| &stored.release.environments);
         environments.filter(|it| it.verdict == Verdict::Pending).map(|it| it.since_ms).fold(self.span.from_ms, i64::min)
@@ -88,10 +89,11 @@ impl Inspection<'_> {
             let now_ms = self.span.until_ms;
             let is_aborted =
                 judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
-            // The pause between checks grows with the age of the release, which limits the number of checks.
+            // Schedule the next check after half of the release's current age, so that checks become less frequent. For example, a release
+            // that is 20 minutes old is checked again in 10 minutes. The age at which a release can pass caps this time.
             let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_PASS_AGE_MIN_MS);
             if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
-                // The message of the error may name blocks and cluster members, so it is only logged.
+                // Show clients only the error code. The full message may name blocks and servers of the cluster, so it is only logged.
                 new.reason =
                     format!("Its profiles could not be read ({}). The server logs have the cause.", error.code.name());
                 new.verdict = if stored.failures < ATTEMPTS_MAX { Verdict::Pending } else { Verdict::NotJudged };
@@ -160,14 +162,14 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
         (None, Some((_, obstacle))) => verdict(Verdict::NotJudged, obstacle.to_string()),
         (None, None) => {
             let reason =
-                "It has no profiles of time or allocations, or the service has too many versions or environments.";
+                "This release has no CPU, wall time or allocation profiles, or its service has too many versions or environments to check.";
             verdict(Verdict::NotJudged, reason.to_owned())
         }
     }
 }
 
-/// Sets the evidence of a release: the two sets of profiles that were compared. They come from the measurement that regressed, or else from
-/// the first one that was compared.
+/// Stores in the release which two sets of profiles were compared: those of the previous version and those of this version. If a
+/// measurement such as CPU time has regressed, its profiles are used. Otherwise those of the first compared measurement are used.
 fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
     let mut compared: Vec<_> = judged.iter().filter_map(|it| Some((it, it.rollout.compared.as_ref()?))).collect();
     compared.sort_by_key(|(it, _)| !matches!(it.rollout.outcome, RolloutOutcome::Fail(_)));
@@ -179,8 +181,8 @@ fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
     release.profile_types = compared.iter().map(|(it, _)| it.profile_type.clone()).collect();
 }
 
-/// Derives a release's verdict from those of its environments. If several have the deciding verdict, the reason comes
-/// from the newest.
+/// Combines the verdicts of a release's environments into one verdict, in the order of `PRECEDENCE`. If several environments have the
+/// chosen verdict, the explanation comes from the one where the release started last.
 fn sum_up(release: &mut Release) {
     release.environments.sort_by_key(|it| it.since_ms);
     let find = |verdict| release.environments.iter().rfind(|it| it.verdict == verdict);

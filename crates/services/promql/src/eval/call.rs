@@ -72,7 +72,8 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: EvaluationTime
         }
         Body::Round => {
             let to = if call.arguments.len() > 1 { scalar(1)? } else { vec![1.0; steps.count] };
-            // Round with the inverse of the multiple: a fraction such as 0.1 has no exact floating-point value, but its inverse often has.
+            // To round to a multiple of 0.1, multiply by 10 instead of dividing by 0.1. Such a fraction has no exact floating-point value,
+            // but its inverse often has.
             evaluator
                 .map_with_step(vector()?, |at, value| Some((value * (1.0 / to[at]) + 0.5).floor() / (1.0 / to[at])))?
         }

@@ -14,17 +14,17 @@ use flamelake_model::recording_rule::is_configured_rule_id;
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;
 
-/// Time windows that a cheap check found empty are checked again in the catalog after this time. Half of `recording-rules.catch-up` applies
-/// if that is shorter.
+/// How long the evaluation may be skipped before the catalog must confirm that the tenant really had no profiles. Until then, only a cheap
+/// check is made, which can miss profiles. Half of `recording-rules.catch-up` applies if that is shorter.
 const PRESUMED_MS_MAX: i64 = 15 * 60_000;
 
-/// Tracks a tenant without profiles, with two times in Unix milliseconds. Up to one, the catalog has confirmed that there are no profiles.
-/// Up to the other, only a cheap check has found none.
+/// Tracks a tenant that has no profiles, so that its recording rules can be skipped. Up to `confirmed_ms`, the catalog has confirmed that
+/// there are no profiles. Up to `presumed_ms`, only a cheap check has found none. Both times are in Unix milliseconds.
 #[derive(Debug)]
 pub(super) struct Silence {
     confirmed_ms: i64,
     presumed_ms: i64,
-    /// The number of rules in the last evaluated window.
+    /// The number of recording rules that the tenant had when they were last evaluated.
     rules: u64,
     /// The ids of the rules from the configuration in the last evaluated time window.
     static_ids: Vec<String>,
@@ -41,13 +41,13 @@ impl Silence {
 }
 
 impl Ruler {
-    /// If the tenant still has no profiles, skips the due windows and returns the pause until the next one. Otherwise
-    /// returns `None`, and normal evaluation resumes.
+    /// Skips the evaluation of the recording rules if the tenant still has no profiles, and returns how long to wait until the next time
+    /// window is due. Otherwise returns `None`, and normal evaluation resumes.
     pub(super) async fn skip_silence(&self, tenant: &TenantId, progress: &mut Progress) -> Option<Duration> {
         let mut silence = progress.silence.take()?;
         let delivered = progress.delivered.as_mut()?;
-        // Resume normal evaluation if the configuration has a new rule, because that rule applies from the moment it is
-        // first seen and stored.
+        // Resume normal evaluation if the configuration has a new rule. Such a rule starts to apply only when an evaluation first sees it,
+        // so skipping would delay its start.
         let limits = self.limits.for_tenant(tenant);
         if !limits.recording_rules.iter().all(|(id, _)| silence.static_ids.iter().any(|known| known == id)) {
             return None;

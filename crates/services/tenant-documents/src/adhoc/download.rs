@@ -1,4 +1,5 @@
-//! Serves uploaded files unchanged. For some formats, the web UI reads the timeline from them, which the merged stacks do not contain.
+//! Serves uploaded profile files unchanged. Some formats record when each sample was taken, and the web UI reads that timeline from the
+//! original file. The merged call tree no longer has it.
 
 use axum::Router;
 use axum::extract::{Path, State};

@@ -27,7 +27,7 @@ const NODES_CHARGED: usize = 1 << 12;
 /// The timeout for applying a stack filter. It needs its own limit, because a blocking thread cannot be cancelled.
 const FILTER_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The tree of one profile type.
+/// The call tree of one profile type in an uploaded file.
 #[derive(Clone, Debug)]
 pub(super) struct TypeTree {
     /// The name of the type in the API.
@@ -186,7 +186,7 @@ pub(super) fn choose<'a>(types: &'a [TypeTree], wanted: Option<&str>) -> Result<
     found.ok_or_else(|| {
         let known: Vec<&str> = types.iter().map(|one| one.api_name.as_str()).collect();
         StatusError::invalid_argument(format!(
-            "the file does not contain the requested profile type; it has {}",
+            "the file does not contain the requested profile type; it has {}: request one of these",
             known.join(", ")
         ))
     })

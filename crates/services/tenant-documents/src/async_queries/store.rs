@@ -59,7 +59,7 @@ impl Outcome {
 pub(super) struct StoredQuery {
     pub(super) id: Id,
     pub(super) has_ended: bool,
-    /// When it was last written, by the object store's clock.
+    /// When one of the query's objects was last written, in Unix milliseconds by the object store's clock.
     modified_ms: i64,
 }
 

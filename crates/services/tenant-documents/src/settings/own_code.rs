@@ -17,8 +17,8 @@ use super::TenantSettingsService;
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 type Corrections = Arc<BTreeMap<String, StackFilter>>;
-/// For each recently queried tenant, its cached settings of which packages are its own code and not libraries, with the entry's expiry
-/// time.
+/// A cache of each tenant's settings that say which packages are the user's own code, as opposed to libraries. Each entry also has the
+/// monotonic time at which it expires.
 pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Corrections)>>>;
 
 #[async_trait]

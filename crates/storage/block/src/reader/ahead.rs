@@ -112,37 +112,37 @@ impl BlockReader {
     /// there is only one group.
     pub fn split_for_read_ahead<'p>(
         &self,
-        parts: &'p [u16],
-        needs: ReadRequirements,
+        partition_numbers: &'p [u16],
+        data_to_read: ReadRequirements,
     ) -> Result<Vec<&'p [u16]>, ReadError> {
         let mut runs = Vec::new();
         let mut start = 0;
         let mut bytes = 0_u64;
-        for (at, part) in parts.iter().enumerate() {
-            let more = self.estimate_read_ahead_bytes(*part, needs)?;
+        for (at, part) in partition_numbers.iter().enumerate() {
+            let more = self.estimate_read_ahead_bytes(*part, data_to_read)?;
             if at > start && bytes.saturating_add(more) > READ_AHEAD_BYTES_MAX {
-                runs.push(&parts[start..at]);
+                runs.push(&partition_numbers[start..at]);
                 start = at;
                 bytes = 0;
             }
             bytes = bytes.saturating_add(more);
         }
-        runs.extend(parts.get(start..).filter(|run| !run.is_empty()));
+        runs.extend(partition_numbers.get(start..).filter(|run| !run.is_empty()));
         Ok(runs)
     }
 
     /// Estimates how many bytes are prefetched for a partition, not counting small files and cached data.
-    pub fn estimate_read_ahead_bytes(&self, part: u16, needs: ReadRequirements) -> Result<u64, ReadError> {
+    pub fn estimate_read_ahead_bytes(&self, partition_number: u16, data_to_read: ReadRequirements) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
-            let has_sums = *table == Table::Samples && needs.samples == Some(SampleReadMode::Summed);
-            if needs.columns(*table).is_empty()
-                || (has_sums && self.has_rollups(part)?)
-                || self.is_cached(part, *table, needs)?
+            let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleReadMode::Summed);
+            if data_to_read.columns(*table).is_empty()
+                || (has_sums && self.has_rollups(partition_number)?)
+                || self.is_cached(partition_number, *table, data_to_read)?
             {
                 continue;
             }
-            let rows = self.rows(part, *table)?;
+            let rows = self.rows(partition_number, *table)?;
             let share =
                 u128::from(file.meta.bytes) * u128::from(rows.end - rows.start) / u128::from(file.meta.rows.max(1));
             bytes = bytes.saturating_add(u64::try_from(share).unwrap_or(u64::MAX));
@@ -150,17 +150,21 @@ impl BlockReader {
         Ok(bytes)
     }
 
-    /// Prefetches the rows of the partitions `parts`, which must be ascending, from all needed tables at once. It fetches only rows that
-    /// can be located from `block.json` alone. The samples of a time range can be located only afterwards: see
-    /// [`plan_sample_fetch`](Self::plan_sample_fetch).
+    /// Prefetches the rows that a query needs of these partitions, from all tables at once. `partition_numbers` must be ascending.
+    ///
+    /// It fetches only rows whose position is known from `block.json`. The samples of a time range can be located only after the list of
+    /// profiles has been read: see [`plan_sample_fetch`](Self::plan_sample_fetch).
     #[boxed]
-    pub async fn read_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
-        self.fetch_all_ahead(self.table_rows(parts, needs)?).await
+    pub async fn read_ahead(&self, partition_numbers: &[u16], data_to_read: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
+        self.fetch_all_ahead(self.table_rows(partition_numbers, data_to_read)?).await
     }
 
-    /// Whether the index of these partitions is cached: the lists of series, profiles and precomputed sums that locate samples by series
-    /// and time. If so, [`read_ahead`](Self::read_ahead) fetches no samples, and [`plan_sample_fetch`](Self::plan_sample_fetch) selects them.
-    pub fn is_index_cached(&self, parts: &[u16]) -> bool {
+    /// Whether the lists of series, profiles and precomputed sums of these partitions are cached. These lists form the index that locates
+    /// samples by series and time.
+    ///
+    /// If they are cached, [`read_ahead`](Self::read_ahead) fetches no samples. [`plan_sample_fetch`](Self::plan_sample_fetch) then selects
+    /// exactly the samples that are needed.
+    pub fn is_index_cached(&self, partition_numbers: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
             self.kept(*part).is_ok_and(|kept| {
@@ -168,7 +172,7 @@ impl BlockReader {
                 has_profiles && (!has_rollups || kept.rollups.initialized())
             })
         };
-        parts.iter().all(has)
+        partition_numbers.iter().all(has)
     }
 
     /// Returns the rows that [`read_ahead`](Self::read_ahead) fetches.
@@ -198,7 +202,8 @@ impl BlockReader {
                     push(&mut rows, range);
                 }
             }
-            // Even if the rows are not known yet, the footer will be needed, or the whole file if it is small.
+            // Add the table even if it is not known yet which of its rows the query needs. Its footer is then prefetched, or the whole file
+            // if it is small.
             if is_needed {
                 wanted.push(TableRows { table, columns, rows });
             }
@@ -231,26 +236,30 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Prefetches the index (the lists of series, profiles and precomputed sums) for a query whose labels decide which partitions and
-    /// samples it needs. If there are very many profiles, only the series are fetched, because they narrow down which profiles are needed.
+    /// Prefetches the lists of series, profiles and precomputed sums of these partitions. Use it for a query that must match series labels
+    /// before it knows which samples it needs.
+    ///
+    /// If there are very many profiles, only the series are fetched. Their labels then narrow down which profiles are needed.
     #[boxed]
-    pub async fn read_index_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
-        let index = ReadRequirements { symbols: None, functions: false, ..needs };
-        // Skip partitions whose series are cached: the series already show which profiles are worth fetching.
+    pub async fn read_index_ahead(&self, partition_numbers: &[u16], data_to_read: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
+        let index = ReadRequirements { symbols: None, functions: false, ..data_to_read };
+        // Skip partitions whose series are cached. The query can match their labels at once, and then fetch only the profiles that it
+        // needs.
         let is_unknown = |part: &u16| self.kept(*part).is_ok_and(|kept| kept.series.get().is_none());
-        let parts: Vec<u16> = parts.iter().copied().filter(is_unknown).collect();
+        let partition_numbers: Vec<u16> = partition_numbers.iter().copied().filter(is_unknown).collect();
         let mut bytes = 0_u64;
-        for part in &parts {
+        for part in &partition_numbers {
             let rows = self.rows(*part, Table::Profiles)?;
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
         let mut wanted = self
-            .table_rows(&parts, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
+            .table_rows(&partition_numbers, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }
 
-    /// Returns how many bytes of the larger files [`fetch_all_ahead`](Self::fetch_all_ahead) would hold in memory.
+    /// Returns how many bytes [`fetch_all_ahead`](Self::fetch_all_ahead) would hold in memory for these rows. Small files, which are
+    /// fetched whole, are not counted.
     pub(super) async fn bytes_to_fetch(&self, wanted: &[TableRows]) -> Result<u64, ReadError> {
         let sizes = wanted.iter().map(|rows| async move {
             match self.file(rows.table)?.0.is_small() {
@@ -317,8 +326,8 @@ impl BlockReader {
         Ok(missing)
     }
 
-    /// Whether a query reads all of a partition's rows in a table, regardless of its series and time range. `room` is the number of sample
-    /// bytes that can still be cached.
+    /// Whether a query reads all rows that a partition has in a table, whichever series and time range it selects. `room` is the free space
+    /// of the sample cache, in bytes.
     fn reads_all_rows(
         &self,
         part: u16,

@@ -12,8 +12,8 @@ use super::samples::{Piece, Samples, batches, emit_cached, in_memory, sample_byt
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// The cached stacks and values of a partition, with one entry per run. A run is a sequence of series with the same profile type, and
-/// [`PartitionIndex`] numbers the runs.
+/// The cached stack ids and sample values of a partition. Consecutive series with the same profile type are cached together, as one entry.
+/// Such a group is called a run, and [`PartitionIndex`] numbers the runs.
 #[derive(Debug, Default)]
 pub(super) struct SampleCache(OnceLock<Box<[OnceCell<Samples>]>>);
 
@@ -27,7 +27,7 @@ impl SampleCache {
         self.0.get().is_some_and(|runs| runs.iter().all(OnceCell::initialized))
     }
 
-    /// Whether the samples of a run (a sequence of series with the same profile type) are cached.
+    /// Whether the samples of the run with this index are cached. A run is a group of consecutive series with the same profile type.
     pub(super) fn has(&self, run: usize) -> bool {
         self.0.get().and_then(|runs| runs.get(run)).is_some_and(OnceCell::initialized)
     }
@@ -75,8 +75,10 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Returns all stacks and values of a run (a sequence of series with the same profile type) from the cache. On a cache miss, they are
-    /// read and cached if `keep` is set and they fit. Otherwise the result is `None`.
+    /// Returns all stack ids and sample values of one run from the cache. A run is a group of consecutive series with the same profile
+    /// type.
+    ///
+    /// On a cache miss, the samples are read and cached if `keep` is true and they fit. Otherwise the result is `None`.
     pub(super) async fn cached_samples(
         &self,
         part: u16,

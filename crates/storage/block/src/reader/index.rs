@@ -105,7 +105,7 @@ impl<'a> PartitionIndex<'a> {
         self.series.runs.len()
     }
 
-    /// Returns the index of the run (a sequence of series with the same profile type) that contains a series.
+    /// Returns the index of the run that contains a series. A run is a group of consecutive series with the same profile type.
     pub(super) fn run_of(self, series: u32) -> usize {
         self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
     }

@@ -29,7 +29,7 @@ pub(super) struct Rollup {
     step_s: u32,
     pub(super) time_ns: i64,
     end_ns: i64,
-    /// The rollup's first row of summed samples, counted from the partition's first such row.
+    /// The row at which the summed samples of this time interval begin. Row 0 is the partition's first row in the table of summed samples.
     first: u32,
     count: u32,
 }
@@ -106,7 +106,8 @@ impl Rollups {
         self.rows_of(series).iter().map(|rollup| (rollup.series, rollup))
     }
 
-    /// Returns the sample rows of consecutive series, relative to the partition's first rollup sample.
+    /// Returns the rows that hold the precomputed sums of a range of series. Row 0 is the partition's first row in the table of summed
+    /// samples.
     pub(super) fn samples_of(&self, series: &Range<u32>) -> Range<u64> {
         match self.rows_of(series) {
             [] => 0..0,
@@ -135,7 +136,7 @@ impl Rollups {
 
 /// The rollups and single profiles from which a query for sums is answered.
 pub(super) struct SumSources<'a> {
-    /// Rollups with their series, in order of their rows.
+    /// The precomputed sums to read, each with the index of its series. They are in the order in which they are stored.
     pub(super) sums: Vec<(u32, Rollup)>,
     /// Single profiles, in order of their rows.
     pub(super) rest: Vec<Piece<'a>>,
@@ -177,12 +178,14 @@ pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
     sums.iter().map(|(series, rollup)| (*series, profile(rollup))).collect()
 }
 
-/// Wraps each result of [`as_profiles`] in a [`Piece`], so that rollups can be read like profiles.
+/// Wraps each result of [`as_profiles`] in a [`Piece`], the unit in which profiles are read. Precomputed sums can then be read with the
+/// same code as profiles.
 pub(super) fn as_pieces(profiles: &[(u32, ProfileRow)]) -> Vec<Piece<'_>> {
     profiles.iter().map(|(series, row)| Piece { series: *series, profiles: std::slice::from_ref(row) }).collect()
 }
 
-/// Adds the rollups of one length that are within `[from, to]` to `cover`, and records the gaps between them.
+/// Adds the precomputed sums in `rows` that lie completely within `[from, to]` to `cover`, and records the time ranges between them. All
+/// `rows` must have the same interval length.
 fn fill(rows: &[Rollup], from: i64, to: i64, cover: &mut RollupCover) {
     let mut next = Some(from);
     let inside = rows[rows.partition_point(|row| row.time_ns < from)..].iter().take_while(|row| row.end_ns <= to);

@@ -55,7 +55,8 @@ impl Samples {
         }
     }
 
-    /// Passes profiles of one series to `sink`. `rows` selects their samples in `self`, and their sample ranges are rebased to start at 0.
+    /// Passes profiles of one series to `sink`, with their samples. `rows` is the position of these samples in `self`. Each profile's range
+    /// of samples is shifted, so that the first profile starts at 0.
     pub(super) fn emit(
         &self,
         series: u32,
@@ -82,8 +83,8 @@ impl Samples {
         });
     }
 
-    /// Passes a piece (consecutive profiles of one series) to `sink`, and returns the number of its samples. `first` is the row of the
-    /// partition at which `self` begins.
+    /// Passes consecutive profiles of one series to `sink`, and returns the number of their samples. `first` is the partition's row number
+    /// of the first sample in `self`.
     pub(super) fn emit_piece(
         &self,
         first: u64,
@@ -121,7 +122,7 @@ pub(super) struct Piece<'a> {
 }
 
 impl Piece<'_> {
-    /// Returns the piece's sample rows, relative to the partition's first sample.
+    /// Returns the rows that hold the samples of these profiles. Row 0 is the partition's first sample.
     pub(super) fn rows(&self) -> Range<u64> {
         match (self.profiles.first(), self.profiles.last()) {
             (Some(first), Some(last)) => u64::from(first.samples_start)..u64::from(last.samples_end),
@@ -169,7 +170,8 @@ pub(super) fn piece_positions<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (
     })
 }
 
-/// Returns the profiles of some series in a time range, in row order.
+/// Returns the profiles of the given series within `[from, to]`. The result has one entry per series that has such profiles, in the order
+/// in which they are stored.
 pub(super) fn pieces<'a>(
     index: PartitionIndex<'a>,
     series: &[u32],

@@ -24,7 +24,7 @@ pub struct SampleFetchPlan {
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
-    /// Bytes that are still available in the cache that holds all samples of a profile type.
+    /// The free space in bytes of the cache for complete profile types, after subtracting what this query will add to it.
     room: usize,
     /// Bytes that the query will try to add to the cache of individual profiles and precomputed sums.
     piece_bytes: usize,
@@ -50,33 +50,33 @@ impl SampleFetchPlan {
         rows
     }
 
-    /// Returns as many of the first partitions in `parts` as can have their samples fetched within `bytes_max`, but at least one. `parts`
-    /// must be ascending.
+    /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first partition is
+    /// included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
     pub async fn leading_partitions_that_fit<'p>(
         &self,
         reader: &BlockReader,
-        parts: &'p [u16],
+        partition_numbers: &'p [u16],
         bytes_max: u64,
     ) -> Result<&'p [u16], ReadError> {
-        // A binary search that tries all partitions first, because they usually fit.
-        let mut least = parts.len().min(1);
-        let mut most = parts.len();
-        let mut count = parts.len();
+        // Find the number of partitions that fit by binary search. The first attempt uses all partitions, because they usually fit.
+        let mut least = partition_numbers.len().min(1);
+        let mut most = partition_numbers.len();
+        let mut count = partition_numbers.len();
         while least < most {
-            match reader.bytes_to_fetch(&self.table_rows(reader, &parts[..count]).await?).await? <= bytes_max {
+            match reader.bytes_to_fetch(&self.table_rows(reader, &partition_numbers[..count]).await?).await? <= bytes_max {
                 true => least = count,
                 false => most = count - 1,
             }
             count = (least + most).div_ceil(2);
         }
-        Ok(&parts[..least])
+        Ok(&partition_numbers[..least])
     }
 
-    /// Fetches the uncached samples of the partitions `parts`, which must be ascending.
+    /// Fetches the uncached samples of the partitions `partition_numbers`, which must be ascending.
     #[boxed]
-    pub async fn fetch(&self, reader: &BlockReader, parts: &[u16]) -> Result<ReadAheadGuard, ReadError> {
-        reader.fetch_all_ahead(self.table_rows(reader, parts).await?).await
+    pub async fn fetch(&self, reader: &BlockReader, partition_numbers: &[u16]) -> Result<ReadAheadGuard, ReadError> {
+        reader.fetch_all_ahead(self.table_rows(reader, partition_numbers).await?).await
     }
 
     async fn table_rows(&self, reader: &BlockReader, parts: &[u16]) -> Result<Vec<TableRows>, ReadError> {
@@ -111,9 +111,9 @@ impl SampleFetchPlan {
 
 impl BlockReader {
     /// Whether a query needs samples of these partitions that are not cached.
-    pub fn needs_uncached_samples(&self, parts: &[u16], needs: SampleReadMode) -> Result<bool, ReadError> {
-        let needs = ReadRequirements { samples: Some(needs), ..ReadRequirements::default() };
-        for &part in parts {
+    pub fn needs_uncached_samples(&self, partition_numbers: &[u16], read_mode: SampleReadMode) -> Result<bool, ReadError> {
+        let needs = ReadRequirements { samples: Some(read_mode), ..ReadRequirements::default() };
+        for &part in partition_numbers {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();
             if !is_empty && !self.is_cached(part, Table::Samples, needs)? {
                 return Ok(true);
@@ -123,22 +123,22 @@ impl BlockReader {
     }
 
     /// Determines which samples of the wanted series within `[from, to]` are not cached, and makes room to cache them.
-    /// `wanted` lists partitions in ascending order, each with its series.
+    /// `series_by_partition` lists partitions in ascending order, each with its series.
     #[boxed]
     pub async fn plan_sample_fetch(
         &self,
-        wanted: &[(u16, &[u32])],
+        series_by_partition: &[(u16, &[u32])],
         from: TimestampNs,
         to: TimestampNs,
-        needs: SampleReadMode,
+        read_mode: SampleReadMode,
     ) -> Result<SampleFetchPlan, ReadError> {
-        let columns = match needs {
+        let columns = match read_mode {
             SampleReadMode::Each(columns) => columns,
             SampleReadMode::Summed => SampleColumns::default(),
         };
         let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
-        for (part, series) in wanted {
-            let missing = self.missing_rows(*part, series, from, to, needs, &mut plan).await?;
+        for (part, series) in series_by_partition {
+            let missing = self.missing_rows(*part, series, from, to, read_mode, &mut plan).await?;
             if !missing.samples.is_empty() || !missing.sums.is_empty() {
                 plan.partitions.push(missing);
             }
@@ -147,22 +147,22 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Like [`plan_sample_fetch`](Self::plan_sample_fetch), for a query that reads precomputed sums of whole services with
-    /// [`read_service_rollups`](Self::read_service_rollups), once per time interval in `cells`. Individual series are planned only for the times that
-    /// these sums do not cover.
+    /// Like [`plan_sample_fetch`](Self::plan_sample_fetch), but for a query that reads precomputed sums of whole services. Such a query
+    /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `intervals`. The samples of individual series are
+    /// fetched only for the times that these sums do not cover.
     #[boxed]
     pub async fn plan_service_rollup_fetch(
         &self,
-        wanted: &[(u16, &[u32])],
-        cells: QueryTimeCells,
+        series_by_partition: &[(u16, &[u32])],
+        intervals: QueryTimeCells,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
-        for &(part, series) in wanted.iter().filter(|(_, series)| !series.is_empty()) {
+        for &(part, series) in series_by_partition.iter().filter(|(_, series)| !series.is_empty()) {
             let mut missing = MissingRows { part, ..MissingRows::default() };
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in cells.cells_overlapping_partition(self.partition(part)?) {
+            for cell in intervals.cells_overlapping_partition(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,
@@ -173,8 +173,8 @@ impl BlockReader {
                     let more = self.missing_rows(part, series, from, to, SampleReadMode::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
-                    // Each uncovered time range reserves cache space for the same profile type. That space is needed only once, so count
-                    // only the largest reservation.
+                    // Each time range without precomputed sums has reserved cache space for the samples of the same profile type. They are
+                    // cached only once, so count only the largest reservation.
                     left = left.min(std::mem::replace(&mut plan.room, room));
                 }
             }
@@ -189,7 +189,8 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Returns the rows that [`samples`](Self::samples) and [`summed`](Self::summed) will have to fetch.
+    /// Returns the rows that [`samples`](Self::samples) and [`read_summed_samples`](Self::read_summed_samples) will have to fetch, because
+    /// they are not cached.
     async fn missing_rows(
         &self,
         part: u16,

@@ -24,30 +24,30 @@ impl BlockReader {
     /// rollup is passed to `sink` as one profile at the start of its time interval. Rollups and profiles come in no particular order.
     pub async fn read_summed_samples(
         &self,
-        part: u16,
-        series: &[u32],
+        partition_number: u16,
+        series_indexes: &[u32],
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        let index = self.index(part).await?;
-        if !self.has_rollups(part)? {
-            return self.emit_profiles(part, index, &pieces(index, series, from, to), true, sink).await;
+        let index = self.index(partition_number).await?;
+        if !self.has_rollups(partition_number)? {
+            return self.emit_profiles(partition_number, index, &pieces(index, series_indexes, from, to), true, sink).await;
         }
-        let rollups = self.rollups(part).await?;
-        let SumSources { sums, rest } = SumSources::new(index, rollups, series, from, to);
+        let rollups = self.rollups(partition_number).await?;
+        let SumSources { sums, rest } = SumSources::new(index, rollups, series_indexes, from, to);
         for (run, sums) in group_by_run(index, &sums, |(series, _)| *series) {
             let first = rollups.samples_of(&index.series_of(run)).start;
             let profiles = as_profiles(sums);
             let pieces = as_pieces(&profiles);
-            match self.cached_sums(part, index, rollups, run).await? {
+            match self.cached_sums(partition_number, index, rollups, run).await? {
                 Some(kept) => emit_cached(kept, first, &pieces, sink).await,
-                None => self.emit_pieces(PieceOrigin::Rollups(part), Some(index), &pieces, sink).await?,
+                None => self.emit_pieces(PieceOrigin::Rollups(partition_number), Some(index), &pieces, sink).await?,
             }
         }
-        // Decode and cache all samples of the profile type only if no precomputed sum could be used. Only then does the query need most of
-        // them.
-        self.emit_profiles(part, index, &rest, sums.is_empty(), sink).await
+        // Cache all samples of the profile type only if the query could not use any precomputed sum. In all other cases, the query needs
+        // only a few of these samples.
+        self.emit_profiles(partition_number, index, &rest, sums.is_empty(), sink).await
     }
 
     /// Whether these rollup samples are few enough to be cached as a whole. The caller must also check that there is room.
@@ -55,8 +55,8 @@ impl BlockReader {
         rows.end - rows.start <= KEPT_SUMS_MAX
     }
 
-    /// Returns all stacks and values of the precomputed sums of a run (a sequence of series with the same profile type). Returns `None` if
-    /// they are too many to cache.
+    /// Returns the stack ids and values of all precomputed sums of one run. A run is a group of consecutive series with the same profile
+    /// type. Returns `None` if the sums are too large to cache.
     async fn cached_sums(
         &self,
         part: u16,
@@ -77,7 +77,8 @@ impl BlockReader {
         self.cache_rows(part, Table::RollupSamples, index, cell, rows, of_series).await
     }
 
-    /// Passes the profiles that no rollup covers to `sink`. With `keep`, their whole profile type is cached if there is room.
+    /// Passes the individual profiles in `wanted` to `sink`, for the times that no precomputed sum covers. If `keep` is true and there is
+    /// room, all samples of their profile type are cached.
     async fn emit_profiles(
         &self,
         part: u16,

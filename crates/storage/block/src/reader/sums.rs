@@ -1,4 +1,5 @@
-//! Reads the [sums](crate::sums) of a partition. This needs the partition's list of series, but not its much longer list of profiles.
+//! Reads the [precomputed sums](crate::sums) of a partition, the part of a block that holds one service. This needs the partition's list of
+//! series, but not its much longer list of profiles.
 
 use std::ops::Range;
 
@@ -13,16 +14,16 @@ use super::{BlockReader, ReadError};
 use crate::sums::{PushSectionId, PushSectionKind, PushSummaryRow, QueryTimeCells, SECTIONS, time_range_ms};
 use crate::table::{PUSH_COLUMNS, Table};
 
-/// Inclusive time ranges that the service's rollups do not cover, and that must be read from individual series.
+/// Inclusive time ranges that the precomputed sums of a whole service do not cover. They must be read from the individual series.
 type Gaps = Vec<(TimestampNs, TimestampNs)>;
 
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
     /// their fields `series` and `owner`, and then by time. They are decoded once and cached.
-    pub async fn read_push_summaries(&self, part: u16, section: PushSectionId) -> Result<&[PushSummaryRow], ReadError> {
-        let (at, rows) = self.find_section(part, section)?;
+    pub async fn read_push_summaries(&self, partition_number: u16, section: PushSectionId) -> Result<&[PushSummaryRow], ReadError> {
+        let (at, rows) = self.find_section(partition_number, section)?;
         let read = || async {
-            let series = 0..self.series_index(part).await?.entries.len() as i64;
+            let series = 0..self.series_index(partition_number).await?.entries.len() as i64;
             let rows = [rows];
             let read = self.table(Table::Pushes).await?.read(&PUSH_COLUMNS, &rows).await?;
             let columns: Vec<Vec<i64>> =
@@ -35,7 +36,7 @@ impl BlockReader {
             self.count_cached(size_of_val(&*rows));
             Ok(rows)
         };
-        Ok(self.kept(part)?.pushes.get_or_init(Box::default)[at].get_or_try_init(|| Box::pin(read())).await?)
+        Ok(self.kept(partition_number)?.pushes.get_or_init(Box::default)[at].get_or_try_init(|| Box::pin(read())).await?)
     }
 
     /// Returns the index of a section of the table `pushes`, and the section's rows in the file.
@@ -47,22 +48,25 @@ impl BlockReader {
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
 
-    /// Like [`summed`](Self::summed), but reads precomputed sums over all series of the service that have the same profile type as
-    /// `series`. Returns the time ranges that these sums do not cover, which the caller must read from single series.
+    /// Like [`read_summed_samples`](Self::read_summed_samples), but reads sums that were precomputed for the whole service. They include
+    /// every series with the same profile type as the given series.
+    ///
+    /// Returns the time ranges that these sums do not cover. The caller must read those from the individual series.
     pub async fn read_service_rollups(
         &self,
-        part: u16,
-        series: u32,
+        partition_number: u16,
+        series_index: u32,
         range: QueryTimeCells,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Gaps, ReadError> {
-        let (rollups, gaps) = self.cover_service(part, series, range).await?;
-        let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series, ..batch });
-        self.emit_pieces(PieceOrigin::Service(part), None, &as_pieces(&as_profiles(&rollups)), &mut as_series).await?;
+        let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
+        let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series: series_index, ..batch });
+        self.emit_pieces(PieceOrigin::Service(partition_number), None, &as_pieces(&as_profiles(&rollups)), &mut as_series).await?;
         Ok(gaps)
     }
 
-    /// Chooses the service's rollups that cover the range, and returns them with the time ranges that remain.
+    /// Chooses which precomputed sums of the whole service to read for a time range. Also returns the parts of the range that these sums do
+    /// not cover.
     pub(super) async fn cover_service(
         &self,
         part: u16,
@@ -83,8 +87,9 @@ impl BlockReader {
         let entries = &self.series_index(part).await?.entries;
         let type_of =
             |series: u32| entries.get(series as usize).and_then(|entry| entry.labels.get(label_name::PROFILE_TYPE));
-        // If the range includes the partition's first or last profile, widen the range at that end. A precomputed sum that extends beyond
-        // the original range can then be used, because it has no profiles there.
+        // If the query's range includes the partition's first profile, extend the range by a day into the past. Do the same into the future
+        // for the last profile. The added time has no profiles, so the result is unchanged, but sums over longer intervals now fit into the
+        // range.
         let (first_ms, last_ms) = time_range_ms(partition);
         let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
         let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();

@@ -35,7 +35,8 @@ pub(super) struct TableReader {
     /// The first row of each row group, followed by the total number of rows.
     group_starts: Vec<u64>,
     whole: Option<FetchedBytes>,
-    /// Caches of rows that were decoded ahead of need, one for each prefetch that is in use. See [`Windows`].
+    /// Caches of rows that were decoded together with an earlier small read. There is one cache for each prefetch that is in use. See
+    /// [`Windows`].
     windows: Mutex<Vec<Weak<Windows>>>,
 }
 
@@ -98,8 +99,8 @@ impl TableReader {
         self.file.bytes_to_fetch(plan.bytes)
     }
 
-    /// Enables decoding ahead for prefetched rows (see [`Windows`]). While the result is held, a read of a few of these rows also decodes
-    /// and caches the following rows.
+    /// Makes small reads of the prefetched `rows` also decode and cache the rows that follow them. This lasts as long as the caller holds
+    /// the result. See [`Windows`].
     pub(super) fn hold_windows(&self, columns: &[&'static str], rows: &[Range<u64>]) -> Arc<Windows> {
         let windows = Arc::new(Windows::new(columns.to_vec(), rows.to_vec()));
         let mut known = self.windows.lock();
@@ -134,8 +135,8 @@ impl TableReader {
         Ok(Columns { reader: self, names, batches })
     }
 
-    /// Serves a small read from rows that were decoded ahead (a window). If none are cached, it decodes a new window that begins with the
-    /// requested rows. Returns `None` unless the rows are a small part of a prefetched range.
+    /// Serves a small read from a larger range of rows that is decoded once and cached. If no cached range has the rows, a new one is
+    /// decoded that begins with them. Returns `None` if the read is too large, or its rows were not prefetched.
     async fn read_in_window(
         &self,
         columns: &[&str],

@@ -14,11 +14,12 @@ use parking_lot::Mutex;
 const WINDOW_ROWS: u64 = 4096;
 /// A read of up to this many rows also decodes and caches the following rows. Larger reads decode only their own rows.
 const NARROW_ROWS_MAX: u64 = 512;
-/// Number of decoded row ranges (windows) that are cached per table and CPU core. Each core reads different partitions, and must not evict
-/// the rows of another core.
+/// The number of decoded ranges of rows that are cached per table and CPU core. The cache grows with the number of cores, because each core
+/// reads different partitions. Otherwise the cores would evict each other's rows.
 const WINDOWS_PER_CORE: usize = 2;
 
-/// The prefetched rows of one table, and a cache of the row ranges (windows) that have been decoded from them.
+/// Records which rows of one table were prefetched, and caches the ranges of these rows that have been decoded. Each decoded range is a
+/// [`Window`].
 #[derive(Debug)]
 pub(super) struct Windows {
     columns: Vec<&'static str>,
@@ -50,7 +51,7 @@ impl Windows {
         (is_narrow && has_columns).then(|| rows.start..fetched.end.min(rows.start + WINDOW_ROWS))
     }
 
-    /// Returns the rows if a cached window contains them.
+    /// Returns the requested columns and rows if they are within one of the cached ranges of decoded rows.
     pub(super) fn get(&self, columns: &[String], rows: &Range<u64>) -> Option<Vec<RecordBatch>> {
         let windows = self.decoded.lock();
         let holds = |window: &&Window| {
@@ -59,7 +60,7 @@ impl Windows {
         windows.iter().find(holds).map(|window| window.slice(rows))
     }
 
-    /// Caches a window, and evicts the oldest one if the cache is full.
+    /// Caches a range of decoded rows. If the cache is full, the oldest range is evicted.
     pub(super) fn put(&self, window: Window) {
         let mut windows = self.decoded.lock();
         if windows.len() == WINDOWS_PER_CORE * flamelake_runtime::usable_cpu_cores() {

@@ -18,11 +18,11 @@ use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// A process counts as continuously profiled (steady) if its elapsed time divided by its profiled time is in this range. A higher ratio
-/// means that profiles are missing, and they could be in another block.
+/// The range of the ratio of elapsed time to profiled time in which a process counts as continuously profiled. For example, 10 seconds of
+/// profiles in every 11 seconds give 1.1. A higher ratio means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
-/// Processes are added up into one pool only if their weights (elapsed time divided by profiled time) differ by at most this much. Queries
-/// use the same tolerance when they group processes by weight.
+/// How much the processes that are added up into one group may differ in their ratio of elapsed time to profiled time. That ratio is called
+/// the weight. Queries use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
 
 /// The profiles of one series, in the order of time.
@@ -34,24 +34,24 @@ pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 struct Pool {
     /// For each process in the pool, the indexes of its series.
     processes: Vec<Vec<u32>>,
-    /// The sum of the absolute totals of the pool's profiles, plus 1 per process so that the cost is never 0.
+    /// The sum of the absolute values of the totals of all profiles in this group. Each process adds 1 more, so that the sum is never 0.
     cost: f64,
-    /// The sum of each process's cost times its weight (elapsed time divided by profiled time). Divided by `cost`, it gives the average
-    /// weight of the pool.
+    /// The numerator of the group's average ratio of elapsed time to profiled time, whose denominator is `cost`. Each process adds its own
+    /// ratio, multiplied by its share of `cost`.
     weighted_cost: f64,
 }
 
 struct Pushes<'a> {
     series: &'a [SeriesProfiles<'a>],
-    /// For each profile of each series, the series that counts its push. A push that was split into several series is counted only in the
-    /// first. See [`PushSummaryRow::owner`].
+    /// For each profile of each series, the index of the series under which the profile's push is counted. A push that was split into
+    /// several series counts only in the first of them. See [`PushSummaryRow::owner`].
     owners: Vec<Vec<u32>>,
 }
 
 /// Builds the columns of the table `pushes`, and counts the rows in each section. Returns `None` if the table would not
 /// reduce the number of rows enough.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
-    // An empty partition, or one that is already reduced to hourly profiles, gets no table.
+    // Skip a partition that is empty, or whose profiles were already replaced by one sum per hour. It gets no rows in the table `pushes`.
     series.first().filter(|(labels, _)| !hourly::is_hourly_sum(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
@@ -240,7 +240,7 @@ impl Pushes<'_> {
             .then_some(weight)
     }
 
-    /// Sums the pushes of all processes of a pool into one row per minute.
+    /// Adds up the profile totals of a group of processes, and returns one row per minute.
     fn summarise_pool(&self, pool: &Pool) -> Vec<PushSummaryRow> {
         let first = pool.processes[0][0];
         let mut all = Vec::new();

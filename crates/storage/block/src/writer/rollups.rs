@@ -16,8 +16,9 @@ pub(super) struct RollupWriter {
     first_sample: u64,
     /// The rollups of all finished series.
     done: Rows,
-    /// One entry per rollup length (such as 5 minutes or an hour), the shortest first. Each has the running sums of the current time
-    /// interval, and the finished rollups of the current series. Longer intervals are computed from the sums of the next shorter ones.
+    /// One entry per interval length for which samples are summed, such as 5 minutes or an hour, with the shortest first. Each entry has
+    /// the running sums of the current interval, and the finished sums of the current series. A longer interval is computed from the sums
+    /// of the next shorter length.
     levels: Vec<(PeriodSums, Rows)>,
 }
 
@@ -40,7 +41,7 @@ struct PeriodSums {
     step_s: u32,
     /// Number of shorter time intervals whose sums have been added to this one.
     parts: u32,
-    /// The period's start time divided by its length.
+    /// The index of the summed time interval, counted from the Unix epoch. It is the interval's start time divided by its length.
     number: i64,
     profiles: u32,
     /// Total number of samples in the summed profiles.
@@ -82,8 +83,8 @@ impl RollupWriter {
         self.done.end_series(series);
     }
 
-    /// Finishes the current time interval of the rollup length with the index `level`. Adds its sums to the current interval of the next
-    /// longer length.
+    /// Finishes the current time interval of `self.levels[level]`, and adds its sums to the next longer interval. For example, the sums of
+    /// a finished hour are added to the current 6 hours.
     fn end_period(&mut self, level: usize, scale: i64) {
         let Some(((period, rows), longer)) = self.levels[level..].split_first_mut() else { return };
         if let Some((whole, _)) = longer.first_mut().filter(|_| period.profiles > 0) {
@@ -213,7 +214,8 @@ impl PeriodSums {
     fn is_worth_it(&self, scale: i64) -> bool {
         let fits = |stack: &u32| self.dense[*stack as usize].checked_mul(scale).is_some();
         let saves = !self.touched.is_empty() && self.touched.len() * REDUCTION_MIN <= self.samples;
-        // Skip a rollup of more than an hour if it consists of a single shorter one, because it would only repeat that one.
+        // Do not store the sum of an interval longer than an hour if only one of its shorter intervals has profiles. It would only repeat
+        // the sum of that shorter interval.
         let is_new = self.step_s <= SHORT_ROLLUP_S_MAX || self.parts > 1;
         self.profiles > 1 && is_new && saves && !self.is_inexact && self.touched.iter().all(fits)
     }

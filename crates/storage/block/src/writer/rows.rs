@@ -120,7 +120,7 @@ impl SeriesWriter {
         }
     }
 
-    /// Takes the rollups of all series that have been written.
+    /// Removes and returns the writer that holds the precomputed sums of all series so far. Returns `None` if no such sums are computed.
     pub(super) fn take_rollups(&mut self) -> Option<RollupWriter> {
         self.rollups.take()
     }

@@ -10,14 +10,14 @@ use flamelake_model::{Labels, SECOND_NS, label_name};
 use super::rollups::Rows;
 
 const STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// The number of long rollup intervals at the start of `STEPS_S`, which are a day and 6 hours. The 6-hour rollups are stored only if no
-/// shorter ones are stored.
+/// How many entries at the start of `STEPS_S` count as long intervals: a day and 6 hours. Sums over 6 hours are stored only if no sums over
+/// shorter intervals are stored.
 const LONG_STEPS: usize = 2;
-/// All of a service's rollups together may have at most one row per `REDUCTION_MIN` samples. If they have more, those with the shortest
-/// time interval are dropped first.
+/// A service's precomputed sums must have at least this many times fewer rows than its samples. If they have too many rows, the sums with
+/// the shortest time interval are dropped first.
 const REDUCTION_MIN: usize = 16;
-/// Replaces `REDUCTION_MIN` if only the rollups of a day and of 6 hours are left. It is lower, because these rollups matter most. They save
-/// a query over a long range from reading the profiles of every partition.
+/// Replaces `REDUCTION_MIN` if only the sums over a day and over 6 hours are left. It allows more rows, because these sums matter most.
+/// Without them, a query of a long time range would have to read the partition's individual profiles.
 const LONG_REDUCTION_MIN: usize = 4;
 
 /// The sums for each profile type and time interval. The key is the first series of the profile type, and the index of the interval. The
@@ -31,8 +31,8 @@ pub(super) struct ServiceRollups {
     /// would not equal the exact sum of its samples.
     steps_s: &'static [u32],
     first_of_type: BTreeMap<String, u32>,
-    /// The first series with the same profile type as the current series. `None` if the current series is not included
-    /// in the rollups.
+    /// The index of the first series that has the same profile type as the series being written. It identifies the sums to which that
+    /// series is added. `None` if the series is not added to any sums.
     current: Option<u32>,
     periods: Periods,
     rows: usize,
@@ -103,8 +103,8 @@ impl ServiceRollups {
         Some((rows, shortest_s))
     }
 
-    /// Returns the maximum number of rows that the rollups may have in total. `steps` is the number of interval lengths that are stored,
-    /// counted from the longest.
+    /// Returns the maximum total number of rows for the service's precomputed sums. `steps` is the number of interval lengths in use. For
+    /// example, 2 means a day and 6 hours.
     fn rows_max(&self, steps: usize) -> usize {
         self.samples / if steps > LONG_STEPS { REDUCTION_MIN } else { LONG_REDUCTION_MIN }
     }

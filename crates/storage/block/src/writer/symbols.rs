@@ -17,7 +17,8 @@ pub(super) struct UsedSymbols<'a> {
     pub(super) stacks: Preorder,
     nodes: Preorder,
     locations: NewIds,
-    /// The old id of each new location. Locations are numbered by their first use in a preorder walk of the stacks.
+    /// For each renumbered location, its id in the input symbols. The new numbers follow the order in which a preorder walk of the stack
+    /// tree first uses each location.
     location_order: Vec<u32>,
     functions: Functions<'a>,
 }

@@ -24,7 +24,8 @@ use crate::checksum::CHUNK_BYTES;
 use crate::meta::FileMeta;
 use crate::table::{ColumnEncoding, Table};
 
-/// A partition with fewer rows shares its row group with its neighbours, so that footers stay small.
+/// The minimum number of rows for which a partition gets a Parquet row group of its own. Smaller partitions share a row group, so that the
+/// file's footer stays small.
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
 /// Number of rows at which a row group is written. It also limits how much uncompressed data the writer holds.
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
@@ -101,7 +102,7 @@ impl TableWriter {
         let fields = self.schema.fields();
         let fit = |(column, field): (&Column, &Arc<Field>)| column.rows() == rows && column.matches_field(field);
         if columns.len() != fields.len() || !columns.iter().zip(fields).all(fit) {
-            return Err(ParquetError::General("the appended columns do not match the schema of the table".to_owned()));
+            return Err(ParquetError::General("internal error: the block writer was given columns that do not match the schema of the table".to_owned()));
         }
         if rows == 0 {
             return Ok(());
@@ -205,8 +206,8 @@ impl TableWriter {
             }
             prepared.push(pieces);
         }
-        // The factory takes its properties from a file writer. Each row group needs its own properties, so use a dummy file that is never
-        // written.
+        // Each row group needs its own encoding properties, but Parquet's factory of column writers can take them only from a file writer.
+        // So create a dummy file writer whose output is discarded.
         let properties = Arc::new(properties.build());
         let file = SerializedFileWriter::new(io::sink(), Arc::clone(&self.parquet_schema), Arc::clone(&properties))?;
         let factory = ArrowRowGroupWriterFactory::new(&file, Arc::clone(&self.schema));

@@ -96,14 +96,15 @@ pub(crate) struct Audit {
     pub(crate) incomplete: Vec<Ulid>,
     /// Blocks that the catalog does not list and that can be deleted, each with the reason.
     pub(crate) garbage: BTreeMap<Ulid, GarbageReason>,
-    /// The garbage blocks that are duplicates, each with the blocks that should contain its rows.
+    /// The blocks in `garbage` that are duplicates. Each comes with the ids of the other blocks that are expected to contain its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     /// Blocks that the catalog does not list but that are not safe to delete, each with the reason.
     pub(crate) kept: BTreeMap<Ulid, BlockKeepReason>,
     /// The blocks that must be rewritten without their deleted rows before they can be added to the catalog. Each comes with the id of the
     /// delete request.
     pub(crate) to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
-    /// The rows of blocks that a delete request has emptied completely, or still has to rewrite. They do not count as lost.
+    /// The rows that are missing from the catalog's blocks because of a delete request, and so do not count as lost. Their block was either
+    /// emptied completely, or still has to be rewritten.
     pub(crate) erased: RowSet,
     /// For each delete request, the positions in the write-ahead logs up to which it applies, as a log name and a segment number. Rows at
     /// or below such a position must not be replayed from the log.
@@ -163,8 +164,8 @@ impl Audit {
             |meta: &BlockMeta| self.incomplete.iter().chain(unusable).any(|live| share_rows(meta, &state.blocks[live]));
         let others = read.filter(|meta| !state.removed.contains_key(&meta.ulid) || has_missing_successor(meta));
         let all: Vec<&Arc<BlockMeta>> = state.blocks.values().chain(others).collect();
-        // A flush can write several blocks, and is complete only once its last block is uploaded. Until then, the watermark (the last log
-        // position that is stored in blocks) must not move.
+        // A flush can write several blocks, and is complete only once its last block is uploaded. Until then, the catalog must not record
+        // the flush's segments of the write-ahead log as stored in blocks.
         let is_flush_complete = |meta: &BlockMeta| {
             !is_non_final_block_of_flush(meta)
                 || meta.log_ranges.iter().all(|range| range.to <= state.watermark(&range.log))
@@ -246,8 +247,8 @@ impl Audit {
         self.kept.iter().filter(|(_, reason)| **reason == BlockKeepReason::PartlyHeld).map(|(block, _)| *block)
     }
 
-    /// Returns the merged blocks in the catalog that hold some, but not all, rows of another stored block. If such a merge is undone, that
-    /// other block may be able to replace some of the merge's inputs.
+    /// Returns the merged blocks in the catalog that partly overlap a block which the catalog does not list. The unlisted block cannot be
+    /// added while they are listed. It may fit in once a merged block is replaced by the inputs of its merge.
     pub(super) fn overlapping_merged_blocks(
         &self,
         state: &CatalogState,
@@ -258,8 +259,11 @@ impl Audit {
         merged.filter(|meta| kept.iter().any(|kept| share_rows(meta, kept))).map(|meta| meta.ulid).collect()
     }
 
-    /// Whether this audit's result is better than `other`. It is if it loses no rows, and adds a block to the catalog that `other` can only
-    /// set apart for an operator to inspect.
+    /// Whether this classification of the stored blocks is better than `other`. Three conditions must hold:
+    ///
+    /// - It loses no rows.
+    /// - It adds a block to the catalog that `other` has to leave out because of a partial overlap.
+    /// - Every block that it leaves out because of a partial overlap is left out by `other` too.
     pub(super) fn rescues_more_than(&self, other: &Self) -> bool {
         let is_adopted = |block: Ulid| self.adoptable.iter().any(|meta| meta.ulid == block);
         let was_known = |block: Ulid| other.kept.contains_key(&block);

@@ -1,5 +1,5 @@
-//! Recognises the blocks of *late flushes*, whose commit can no longer succeed. Another commit has meanwhile moved a watermark (the last
-//! log position in blocks), or the floor (the id that new blocks must exceed).
+//! Recognises the blocks of *late flushes*, which an ingester uploaded but can no longer commit. That happens if another commit has
+//! meanwhile recorded the same log segments as flushed. It also happens if the catalog now accepts only higher block ids.
 //!
 //! Such a block can have rows that are in no block of the catalog, just like the block of a lost commit. But as long as these rows are in
 //! the write-ahead log, an ingester flushes them again. So the block must not replace blocks in the catalog.
@@ -33,8 +33,8 @@ impl CatalogStore {
     }
 }
 
-/// If the block was uploaded too late to be committed, returns its rows above the watermarks (the last log positions in committed blocks).
-/// An ingester will flush those rows again. For any other block, the list is empty.
+/// For a block that was uploaded too late to be committed, returns the log ranges that an ingester will flush again. These are the block's
+/// ranges that the catalog does not record as flushed yet. For any other block, the list is empty.
 fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRange> {
     let state = evidence.state;
     let live = || evidence.state.blocks.values().map(Arc::as_ref);

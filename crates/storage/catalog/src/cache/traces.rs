@@ -15,8 +15,7 @@ use crate::footprint::text_bytes;
 /// write-ahead logs are counted separately.
 const TRACE_BYTES: usize = 192;
 
-/// What is remembered of a catalog that was evicted from the cache: its version, and its watermarks (the last log positions that are stored
-/// in blocks).
+/// What is remembered of a catalog that was evicted from the cache: its version, and the last flushed segment of each write-ahead log.
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) version: u64,
