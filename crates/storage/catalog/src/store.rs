@@ -65,22 +65,23 @@ impl CatalogStore {
 
     /// Allows this store to upgrade catalogs to later storage formats.
     ///
-    /// `common_format` returns the highest format that all processes of the cluster can read, or `None` while some of them may be unknown.
-    /// `announce` is called whenever a catalog has a higher format than any seen before.
+    /// `get_common_format` returns the highest format that all processes of the cluster can read. It returns `None` while the list of
+    /// processes may be incomplete. `announce_stored_format` is called whenever a catalog has a higher format than any seen before.
     #[must_use]
     pub fn with_cluster_format_callbacks(
         self,
-        common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
-        announce: impl Fn(u32) + Send + Sync + 'static,
+        get_common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
+        announce_stored_format: impl Fn(u32) + Send + Sync + 'static,
     ) -> Self {
         self.inner
             .upgrade
-            .set_members(ClusterFormats { common_format: Box::new(common_format), announce: Box::new(announce) });
+            .set_members(ClusterFormats { common_format: Box::new(get_common_format), announce: Box::new(announce_stored_format) });
         self
     }
 
-    /// Gives this store access to the tenant settings that were made through the admin API. The store needs to know which tenants were
-    /// erased. It also needs to know whose retention was set there, because earlier releases would ignore that retention.
+    /// Gives this store access to the tenant settings that were made through the admin API. They tell the store which tenants were erased,
+    /// and which tenants have a retention that was set through that API. Earlier releases would ignore such a retention, so it needs
+    /// protection.
     #[must_use]
     pub fn with_limits(self, limits: Arc<dyn LimitsSource>) -> Self {
         self.inner.limits.get_or_init(|| limits);
@@ -93,7 +94,8 @@ impl CatalogStore {
         self.inner.limits.get().map_or(0, |limits| limits.lives().count_removals(tenant))
     }
 
-    /// Locks the cache. If an earlier tenant with the same name was erased, its cached state is dropped first.
+    /// Locks the cache of catalog states. A tenant's name can be reused after the tenant was erased, so any state that is still cached from
+    /// the erased tenant is dropped first.
     pub(crate) fn cache_for(&self, tenant: &TenantId) -> MutexGuard<'_, Cache> {
         let mut cache = self.inner.cache.lock();
         cache.forget_if_erased(tenant, self.tenant_erasure_count(tenant));
@@ -106,8 +108,8 @@ impl CatalogStore {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 
-    /// Records that an earlier process has left a write-ahead log, so this installation is not new even if the bucket is empty. Only a new
-    /// installation may use the newest catalog format without a delay.
+    /// Records that an earlier process has left a write-ahead log. The installation then does not count as new, even if the bucket is
+    /// empty. This matters because only a new installation may use the newest catalog format without a delay.
     pub fn record_write_ahead_log_exists(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
@@ -117,8 +119,8 @@ impl CatalogStore {
         self.cache_for(tenant).get(tenant).map(|confirmed| confirmed.state)
     }
 
-    /// Drops the cached state and grace periods of a tenant that is being erased, so that its missing catalog is not
-    /// mistaken for data loss.
+    /// Forgets the cached catalog of a tenant that is being erased, and stops the timers that delay the deletion of its blocks. Otherwise
+    /// the tenant's missing catalog would be mistaken for data loss.
     pub fn forget_tenant(&self, tenant: &TenantId) {
         self.cache_for(tenant).forget(tenant);
         self.stop_grace_periods(tenant);
@@ -132,8 +134,8 @@ impl CatalogStore {
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
-        // A bucket without tenants and without rows in logs belongs to a new installation. It may use the newest format
-        // immediately, because there is no release to roll back to.
+        // If the bucket has no tenants, and no write-ahead log holds rows, the installation is new. It may use the newest catalog format
+        // immediately, because there is no earlier release to roll back to.
         if names.is_empty() && !self.inner.upgrade.has_checked_installation() {
             let logs = self.inner.bucket.list(keys::LOGS).await?;
             self.inner.upgrade.record_new_installation(!logs.iter().any(|entry| keys::may_hold_rows(&entry.key)));
@@ -141,21 +143,22 @@ impl CatalogStore {
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 
-    /// Generates an id for a block that will be added to `state`. Even if the clock is wrong, the id is above the catalog's floor (the id
-    /// at or below which no block can be added).
+    /// Generates an id for a block that will be added to the catalog `state`. A catalog rejects blocks whose id is at or below a limit,
+    /// called its floor. The generated id is above that limit even if the clock is wrong.
     pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
         self.next_block_id_after(state, &[])
     }
 
-    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces the blocks `sources`. The new id is later than their ids, so
-    /// a catalog repair prefers the new block to them.
-    pub fn next_block_id_after(&self, state: &CatalogState, sources: &[Ulid]) -> Ulid {
+    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `replaced_blocks`. The new id sorts after their ids, so a
+    /// catalog repair prefers the new block to the replaced ones.
+    pub fn next_block_id_after(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
-        let after = sources.iter().copied().fold(state.floor, Ulid::max);
+        let after = replaced_blocks.iter().copied().fold(state.floor, Ulid::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Generates a unique id for a commit, a catalog repair or an `OpenLogMark`.
+    /// Generates a unique id for a commit, a catalog repair or an `OpenLogMark`. That mark is the catalog entry which says that a
+    /// write-ahead log holds unflushed rows of the tenant.
     pub(crate) fn new_id(&self) -> Ulid {
         Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.inner.clock.random())
     }

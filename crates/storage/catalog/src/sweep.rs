@@ -34,8 +34,8 @@ pub struct SweepReport {
     pub commits: usize,
     /// Number of blocks that queries do not read, but that are not safe to delete either. An operator must inspect them.
     pub kept: usize,
-    /// Blocks that are missing from the catalog and still contain rows of a delete request, each with the id of that request. Their other
-    /// rows can be added to the catalog once the block is rewritten.
+    /// Blocks that the catalog does not list, and that still contain rows which a user asked to delete. Each block is paired with the id of
+    /// that delete request. Once a block is rewritten without those rows, it can be added to the catalog.
     pub to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
 }
 
@@ -55,10 +55,10 @@ impl CatalogStore {
     /// Removes expired blocks from the catalog and deletes their files immediately, to free a nearly full disk. Queries do not read expired
     /// blocks, so the usual delay is not needed. Returns the number of removed blocks.
     #[boxed]
-    pub async fn delete_expired_blocks_now(&self, tenant: &TenantId, expired: &[Ulid]) -> Result<usize, CatalogError> {
+    pub async fn delete_expired_blocks_now(&self, tenant: &TenantId, expired_blocks: &[Ulid]) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
-        let commit = Commit { remove: expired.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
-        let mut intact = expired.iter();
+        let commit = Commit { remove: expired_blocks.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
+        let mut intact = expired_blocks.iter();
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
                 Ok(outcome) => break Arc::clone(outcome.state()),
@@ -73,7 +73,7 @@ impl CatalogStore {
                 Err(error) => return Err(error),
             }
         };
-        let destroyed = &expired[..expired.len() - intact.len()];
+        let destroyed = &expired_blocks[..expired_blocks.len() - intact.len()];
         let forget: Vec<Ulid> = state
             .removed
             .keys()
@@ -85,7 +85,7 @@ impl CatalogStore {
         self.destroy(tenant, &inventory, &left).await?;
         self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
         self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
-        Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
+        Ok(expired_blocks.iter().filter(|block| !state.blocks.contains_key(block)).count())
     }
 
     /// Deletes the files of merged and expired blocks without waiting for `catalog.delete-delay`, to free space. A query that still needs
@@ -107,7 +107,7 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Replaces the input blocks of a merge or rewrite (`sources`) with its output blocks (`results`), in one commit.
+    /// Replaces the input blocks of a merge or rewrite (`input_blocks`) with its output blocks (`output_blocks`), in one commit.
     ///
     /// If another commit has already replaced one of the inputs, the outputs are deleted immediately. They may contain rows that the other
     /// commit has deleted.
@@ -115,22 +115,22 @@ impl CatalogStore {
     pub async fn replace_blocks(
         &self,
         tenant: &TenantId,
-        sources: &[Ulid],
-        results: Vec<Arc<BlockMeta>>,
+        input_blocks: &[Ulid],
+        output_blocks: Vec<Arc<BlockMeta>>,
         reason: RemovalReason,
     ) -> Result<CommitOutcome, CatalogError> {
         let commit =
-            Commit { add: results.clone(), remove: sources.to_vec(), reason: Some(reason), ..Commit::default() };
+            Commit { add: output_blocks.clone(), remove: input_blocks.to_vec(), reason: Some(reason), ..Commit::default() };
         let outcome = self.commit(tenant, commit).await?;
-        // The commit was rejected. Delete the output blocks only if the catalog still knows all input blocks. Otherwise this commit may
-        // have succeeded earlier and been lost, and the outputs may be the only copy of the rows.
+        // If the commit was rejected, delete the output blocks, but only if the catalog still lists all input blocks. A missing input can
+        // mean that an earlier attempt succeeded and the catalog later lost that commit. The outputs may then be the only copy of the rows.
         if let CommitOutcome::Invalid { state, .. } = &outcome
-            && sources.iter().all(|block| state.lists_block(*block))
-            && !results.iter().any(|meta| state.lists_block(meta.ulid))
+            && input_blocks.iter().all(|block| state.lists_block(*block))
+            && !output_blocks.iter().any(|meta| state.lists_block(meta.ulid))
         {
             let blocks: Vec<_> =
-                results.iter().map(|meta| (meta.ulid, garbage_name(GarbageReason::Duplicate))).collect();
-            self.destroy(tenant, &Inventory::from_blocks(&results), &blocks).await?;
+                output_blocks.iter().map(|meta| (meta.ulid, garbage_name(GarbageReason::Duplicate))).collect();
+            self.destroy(tenant, &Inventory::from_blocks(&output_blocks), &blocks).await?;
         }
         Ok(outcome)
     }
@@ -140,7 +140,7 @@ impl CatalogStore {
         let waits = self.observe_unlisted(tenant, &state, &audit).await?;
         let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
         let is_overdue = audit.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
-        // Repair the catalog before anything is destroyed. If it has lost commits, needed blocks look like garbage.
+        // Repair the catalog before any block is deleted. If the catalog has lost commits, blocks that are still needed look like garbage.
         if audit.proof_of_loss(&state).is_some() || is_overdue {
             self.rebuild(tenant).await?;
             (state, audit) = self.audit_newest(tenant).await?;
@@ -148,10 +148,10 @@ impl CatalogStore {
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
         self.confirm_duplicates(tenant, &mut audit, has_waited).await?;
         for (block, reason) in audit.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
-            warn!(%tenant, %block, %reason, "a block that queries do not use cannot be deleted safely, and is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
+            warn!(%tenant, %block, %reason, "garbage collection kept an unused block, because deleting it could lose data: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
-        // Delete no garbage while the audit still has changes to make to the catalog. A block can count as garbage because its rows are
-        // also in a block that has yet to be added.
+        // The audit compares the catalog with the blocks in the bucket. Delete no garbage until the catalog has all corrections that the
+        // audit found. A block can count as garbage because its rows are also in a block that has yet to be added to the catalog.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
             !audit.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
@@ -166,8 +166,8 @@ impl CatalogStore {
             to_rewrite: audit.to_rewrite,
             ..SweepReport::default()
         };
-        // First raise the catalog's floor (the id at or below which no block can be added) to the newest uncommitted block that will be
-        // deleted. A delayed commit then cannot add a block whose files are deleted.
+        // A catalog rejects blocks whose id is at or below a limit, called its floor. Before deleting uncommitted blocks, raise that limit
+        // to the newest of their ids. A delayed commit then cannot add a block whose files are deleted.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
         if let CommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
@@ -187,8 +187,8 @@ impl CatalogStore {
         audit: &Audit,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
         let unlisted = audit.inventory.blocks().filter(|block| !state.lists_block(*block));
-        // Some removed blocks have a removal time in the future, because the clock of the process that removed them was ahead. For those,
-        // wait a grace period from when they were first observed instead.
+        // Some removed blocks have a removal time in the future, because the process that removed them had a clock that was ahead. For such
+        // a block, count the waiting time before deletion from when this process first saw it.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
@@ -265,7 +265,7 @@ impl CatalogStore {
     }
 }
 
-/// Whether an operator or a repair may still need a removed block.
+/// Whether the files of a removed block must stay, because an operator has to inspect them or a catalog repair may add the block again.
 fn is_needed(audit: &Audit, block: Ulid) -> bool {
     audit.kept.contains_key(&block) || audit.adoptable.iter().any(|meta| meta.ulid == block)
 }

@@ -27,8 +27,8 @@ pub(crate) struct ClusterFormats {
 #[derive(Default)]
 pub(crate) struct FormatUpgrade {
     members: OnceLock<ClusterFormats>,
-    /// The highest catalog format that all processes of the cluster could read at the last check. It is paired with the monotonic time at
-    /// which the checks began to give this result.
+    /// The highest catalog format that all processes of the cluster could read at the last check. The `Duration` is the monotonic time of
+    /// the check that first found this format.
     agreed: Mutex<Option<(u32, Duration)>>,
     /// The highest format of any catalog that was read or written. Other catalogs may be upgraded to it without a delay, because a rollback
     /// to an earlier release is already impossible.
@@ -52,8 +52,8 @@ impl FormatUpgrade {
     /// Records that a catalog with this format was read or written.
     pub(crate) fn record_stored_format(&self, format: u32) {
         if format > self.stored.load(Ordering::Acquire) {
-            // Tell the cluster membership about the format before recording it here. Otherwise a query on another thread could be sent to
-            // processes that cannot read the format.
+            // Announce the format to the code that tracks the cluster's processes before recording it here. Otherwise a query on another
+            // thread could be sent to processes that cannot read the format.
             self.members.get().inspect(|members| (members.announce)(format));
             self.stored.fetch_max(format, Ordering::Release);
         }

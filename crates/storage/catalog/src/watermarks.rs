@@ -1,5 +1,6 @@
-//! Removes from the catalog the watermarks (the last flushed segment of each write-ahead log) of ingesters that have left the cluster for
-//! good. An ingester that restarts removes its old watermarks itself.
+//! Cleans up the catalog after ingesters have left the cluster for good. For each write-ahead log, the catalog records the last segment
+//! that was flushed to blocks, called the watermark. This module removes the watermarks of those ingesters. An ingester that restarts
+//! removes its old watermarks itself.
 
 use std::collections::BTreeSet;
 
@@ -8,29 +9,29 @@ use flamelake_model::TenantId;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
 impl CatalogStore {
-    /// Removes the watermark (the last flushed segment) of each write-ahead log whose ingester is not among `members`. It does so only once
-    /// the bucket has no segment of that log, and no block with its rows.
+    /// Makes the catalog forget how far the write-ahead logs of departed ingesters were flushed. An ingester has departed if it is not in
+    /// `cluster_member_names`. A log is forgotten only once the bucket has no segment of it, and no block with its rows.
     ///
-    /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. That counts nothing twice,
-    /// because the rows that were flushed from it have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past the
-    /// retention.
+    /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
+    /// because the rows that were flushed from the log have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past
+    /// the retention.
     pub async fn drop_old_watermarks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        members: &BTreeSet<&str>,
+        cluster_member_names: &BTreeSet<&str>,
         retention_cutoff_ms: i64,
     ) -> Result<(), CatalogError> {
         let mut logs: BTreeSet<&str> = state.covered.keys().map(String::as_str).collect();
-        logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !members.contains(ingester)));
+        logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !cluster_member_names.contains(ingester)));
         for range in state.blocks.values().flat_map(|meta| &meta.log_ranges).chain(&state.lost) {
             logs.remove(range.log.as_str());
         }
         if logs.is_empty() {
             return Ok(());
         }
-        // Without its watermark (last flushed segment), a log would be replayed in full, including rows that a user has deleted. So keep
-        // the watermark until those rows would have expired anyway.
+        // If the catalog forgets how far a log was flushed, the log could be replayed in full. That would bring back rows that a user has
+        // deleted. So keep the log's flush position until those rows would have expired anyway.
         let erasures = self.read_stored_deletes(tenant).await?;
         if erasures.is_emptied_incomplete {
             return Ok(());

@@ -1,5 +1,5 @@
-//! Writes catalog commits. A put can fail or lose a race without the response saying what was stored. So the outcome of a commit is then
-//! found by reading the catalog again.
+//! Writes catalog commits. The response to a write does not always show what was stored, for example after a timeout or a race with another
+//! writer. In that case, the catalog is read again to find out whether the commit succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ const UNCLEAR_MAX: u32 = 5;
 pub enum CommitOutcome {
     /// The commit was stored, and is now part of the catalog.
     Committed(Arc<CatalogState>),
-    /// The same change had already been committed, by this writer or another. If the returned state does not list the caller's block for
-    /// queries, that block is a duplicate and can be deleted.
+    /// The same change had already been committed, by this writer or another. If the caller's block is not among the blocks that queries
+    /// read in the returned state, it is a duplicate and can be deleted.
     AlreadyDone(Arc<CatalogState>),
     /// Another commit has already added blocks for some, but not all, of the write-ahead log segments in this commit. The caller must build
     /// its block again from the remaining rows.
@@ -83,8 +83,8 @@ impl CatalogStore {
         })
     }
 
-    /// Permanently upgrades a tenant's catalog to format 2. Call this only while that format is
-    /// [allowed](Self::allowed_format).
+    /// Permanently upgrades a tenant's catalog to format 2, which supports splitting the tenant's blocks by service. Call this only while
+    /// [`max_allowed_format`](Self::max_allowed_format) is at least 2.
     #[boxed]
     pub async fn upgrade_to_format_2(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
@@ -108,16 +108,16 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Returns the lowest catalog format that stops earlier releases from deleting blocks by the wrong retention. This matters if the
-    /// tenant's retention was set through the admin API, which they do not know. It does not wait for `catalog.upgrade-delay`, because a
-    /// rollback can happen during that delay.
+    /// Returns the lowest catalog format that protects the tenant's retention. Earlier releases ignore a retention that was set through the
+    /// admin API, and would delete blocks at the wrong time. A format that they cannot read stops them. The upgrade does not wait for
+    /// `catalog.upgrade-delay`, because a rollback can happen during that delay.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
         let is_needed = self.inner.limits.get().is_some_and(|limits| limits.has_stored_retention(tenant));
         let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_WITH_ADMIN_RETENTION;
         if is_needed && is_readable() { FORMAT_WITH_ADMIN_RETENTION } else { FORMAT }
     }
 
-    /// Returns the format in which a commit on this state is written.
+    /// Returns the catalog format in which `commit` must be written when it is applied to `state`.
     fn format_of(&self, tenant: &TenantId, state: &CatalogState, commit: &Commit) -> u32 {
         let begins_with_shards = state.version == 0
             && self.inner.upgrade.format_allowed_without_delay(&self.inner.config) >= CATALOG_FORMAT_WITH_SHARDS;
@@ -148,8 +148,8 @@ impl CatalogStore {
                 return Ok(outcome);
             }
             if let Some(error) = confirmed.store_error {
-                // The catalog was repaired only in memory, so it cannot take a commit. Drop the cached state, so that the next load tries
-                // to store the repair again.
+                // The catalog was repaired in memory, but storing the repair failed, so no commit can follow it yet. Drop the cached state,
+                // so that the next load tries to store the repair again.
                 self.cache_for(tenant).forget(tenant);
                 return Err(error);
             }
@@ -186,8 +186,8 @@ impl CatalogStore {
     ) -> Result<Option<Arc<CatalogState>>, CatalogError> {
         let key = keys::commit(tenant, stored.version);
         let put = self.inner.bucket.put_if_absent(&key, Bytes::from(stored.to_bytes())).await;
-        // If this process was suspended for long, the put may have reused the version number of a commit that was already cleaned up. Only
-        // a fresh listing shows whether readers will see the new commit.
+        // If this process was suspended for a long time, old commits may have been deleted meanwhile. The write may then have reused the
+        // version number of a deleted commit. Only a fresh listing shows whether readers will see the new commit.
         let stale = self.is_stale(confirmed.at);
         if stale {
             self.cache_for(tenant).forget(tenant);
@@ -209,7 +209,8 @@ impl CatalogStore {
     }
 }
 
-/// Determines the outcome of a commit from the state alone. Returns `None` if the commit is valid and should be attempted.
+/// Determines the outcome of `commit` from the catalog's current `state`, without writing anything. Returns `None` if the commit is valid
+/// and should be attempted.
 fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
     let done = || Some(CommitOutcome::AlreadyDone(Arc::clone(state)));
     if commit.is_empty() || (commit.upgrades && state.is_format_2_or_later()) || is_done_by_blocks(state, commit) {
@@ -222,7 +223,8 @@ fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<Comm
         _ => Coverage::Open,
     };
     let coverages: Vec<Coverage> = commit.covered.iter().map(|(log, range)| coverage(log, range)).collect();
-    // Another process, such as one that recovered the log, may have committed all or some of the same rows.
+    // Another process may already have committed some or all of the same rows, for example after it recovered this ingester's write-ahead
+    // log.
     if !coverages.is_empty() && coverages.iter().all(|coverage| *coverage == Coverage::Done) {
         return done();
     }
@@ -241,8 +243,8 @@ enum Coverage {
     Open,
 }
 
-/// Whether an earlier attempt of this commit has succeeded. Block ids are unique, so there are two signs of that. Either the catalog knows
-/// all blocks that the commit adds, or all blocks that it removes are already removed.
+/// Whether an earlier attempt of this commit has succeeded, judged by its block ids, which are unique. A commit that adds blocks has
+/// succeeded if the catalog lists all of them. A commit that only removes blocks has succeeded if all of them are removed.
 fn is_done_by_blocks(state: &CatalogState, commit: &Commit) -> bool {
     if !commit.add.is_empty() {
         return commit.add.iter().all(|meta| state.lists_block(meta.ulid));

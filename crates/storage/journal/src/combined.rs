@@ -23,9 +23,9 @@ pub struct CombinedLogStore {
 
 impl CombinedLogStore {
     /// Combines the log store that is configured now with those of earlier configurations. No two stores may use the same folder or bucket.
-    pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
-        let all = [Arc::clone(&current)].into_iter().chain(others).collect();
-        Self { current, all }
+    pub fn new(current_store: Arc<dyn LogStore>, earlier_stores: Vec<Arc<dyn LogStore>>) -> Self {
+        let all = [Arc::clone(&current_store)].into_iter().chain(earlier_stores).collect();
+        Self { current: current_store, all }
     }
 }
 

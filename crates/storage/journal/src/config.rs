@@ -5,7 +5,7 @@ use std::time::Duration;
 use flamelake_config::{ByteSize, KeywordValue};
 
 flamelake_config::section! {
-    /// The log: the write-ahead log, which makes a push durable before it is acknowledged.
+    /// The log: settings of the write-ahead log, which makes a push durable before it is acknowledged.
     pub struct JournalConfig {
         /// Where the write-ahead log is stored: `file://<folder>` for a disk, `bucket` for the bucket of `storage.*`. Empty: next to the
         /// blocks if these are in a local folder, otherwise `bucket`.

@@ -53,14 +53,14 @@ pub enum JournalError {
     },
     /// Another process took over the log, or this process was suspended for too long.
     #[error(
-        "the write-ahead log {log} is sealed, because another process took it over or this ingester was suspended for too long: the ingester must start a new log"
+        "the write-ahead log {log} is sealed and accepts no more writes, because another process took it over or this ingester was suspended for too long: the ingester must start a new log"
     )]
     Sealed {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
     },
     /// The write-ahead log is being closed, and accepts no more pushes.
-    #[error("the write-ahead log is closed: try again")]
+    #[error("the write-ahead log is closed, usually because the ingester is stopping or starting a new log: try again")]
     Closed,
     /// A segment is durable, but applying its entries to the ingester's memory failed.
     #[error(
@@ -85,7 +85,7 @@ pub enum JournalError {
         reason: String,
     },
     /// Acknowledged log data cannot be read.
-    #[error("write-ahead log {place} is damaged at offset {offset}: {reason}")]
+    #[error("the file or object {place} of the write-ahead log is damaged at offset {offset}: {reason}")]
     Damaged {
         /// The damaged file or object.
         place: String,
@@ -96,8 +96,8 @@ pub enum JournalError {
     },
     /// Segments are missing in the middle of a write-ahead log. This is damage, unless their rows are already in blocks.
     ///
-    /// A harmless gap appears, for example, when a put completes long after its timeout. It then recreates an old segment, whose successors
-    /// were already flushed and deleted.
+    /// For example, segments 1 to 9 are flushed and deleted, and a long-delayed write then recreates segment 3. The gap from 4 to 9 is
+    /// harmless.
     #[error("segments {from} to {to} of the write-ahead log {log} are missing")]
     Missing {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -126,10 +126,10 @@ pub enum JournalError {
         key: String,
     },
     /// An operation on a log file failed.
-    #[error("write-ahead log: cannot {operation} {}", path.display())]
+    #[error("a file operation of the write-ahead log failed: {failure} {}", path.display())]
     Io {
-        /// The operation, such as `open`.
-        operation: &'static str,
+        /// The words that precede the path in the message, such as `cannot open`.
+        failure: &'static str,
         /// The file or folder.
         path: PathBuf,
         /// The underlying I/O error.
@@ -142,10 +142,10 @@ pub enum JournalError {
 }
 
 impl JournalError {
-    pub(crate) fn io(operation: &'static str, path: &Path, source: std::io::Error) -> Self {
+    pub(crate) fn io(failure: &'static str, path: &Path, source: std::io::Error) -> Self {
         match source.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::OutOfSpace { log: path.display().to_string() },
-            _ => Self::Io { operation, path: path.to_owned(), source: Arc::new(source) },
+            _ => Self::Io { failure, path: path.to_owned(), source: Arc::new(source) },
         }
     }
 }

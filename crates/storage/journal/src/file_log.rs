@@ -49,11 +49,11 @@ impl FileLogStore {
     /// Creates the folder if necessary, and locks it. Fails with [`JournalError::Locked`] while another process holds the lock.
     pub fn open(
         root: &Path,
-        file_bytes: u64,
+        bytes_per_file: u64,
         clock: SharedClock,
         metrics: JournalMetrics,
     ) -> Result<Self, JournalError> {
-        Self::open_with_faults(root, file_bytes, clock, metrics, FileFaults::default())
+        Self::open_with_faults(root, bytes_per_file, clock, metrics, FileFaults::default())
     }
 
     /// Opens a folder read-only and without locking it, so that segments can be read while the ingester that writes them is running. A
@@ -79,11 +79,11 @@ impl FileLogStore {
             .truncate(false)
             .write(true)
             .open(&path)
-            .map_err(|error| JournalError::io("open", &path, error))?;
+            .map_err(|error| JournalError::io("cannot open", &path, error))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(JournalError::Locked { path }),
-            Err(TryLockError::Error(error)) => return Err(JournalError::io("lock", &path, error)),
+            Err(TryLockError::Error(error)) => return Err(JournalError::io("cannot lock", &path, error)),
         }
         let shared = Shared { root: root.to_owned(), lock: Some(lock), file_bytes, clock, metrics, faults };
         Ok(Self { shared: Arc::new(shared) })
@@ -179,14 +179,14 @@ impl FileLog {
         std::thread::Builder::new()
             .name("flamelake-log".to_owned())
             .spawn(move || writer.run(&queue))
-            .map_err(|error| JournalError::io("start the writer thread for", &folder, error))?;
+            .map_err(|error| JournalError::io("cannot start the writer thread for", &folder, error))?;
         Ok(Self { name, commands })
     }
 
     /// Sends a command to the writer thread and waits for the reply. Returns `None` if the thread has stopped.
     async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
         let (reply, answer) = oneshot::channel();
-        // The queue cannot be full: at most one put, one close, one purge and one deletion are pending at a time.
+        // The command queue cannot be full, because it has far more room than the few commands that can be pending at a time.
         self.commands.try_send(command(reply)).ok()?;
         answer.await.ok()
     }

@@ -1,13 +1,14 @@
-//! The open epoch of the write-ahead log, with group commit.
+//! Appends to the current write-ahead log. Concurrent pushes share one write (group commit).
 //!
 //! An *epoch* is the log that one run of an ingester writes, until it stops or a write fails for good. It consists of numbered *segments*,
 //! each of which holds a group of pushes and is made durable by one write. A segment is *covered* once all its rows are in blocks.
 //!
 //! There are three stages, each in its own task:
 //!
-//! 1. *collect* closes a group when the previous write has finished. If enough bytes are waiting, it closes and encodes the group earlier.
-//! 2. *write* keeps one put in flight.
-//! 3. *apply* passes durable segments to the head in order, then acknowledges the pushes.
+//! - *collect* completes a group of pushes when the previous write has finished. If enough bytes are waiting, it completes and encodes the
+//!   group earlier.
+//! - *write* writes one segment at a time.
+//! - *apply* loads durable segments into the ingester's memory in order, and then acknowledges the pushes.
 
 mod collect;
 mod fair_queue;
@@ -44,14 +45,14 @@ pub type EntryAttachment = Box<dyn std::any::Any + Send + Sync>;
 /// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
 /// memory).
 pub trait DurableEntrySink: Send + Sync + 'static {
-    /// Called when a new log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment numbers start
-    /// again.
+    /// Called when a new write-ahead log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment
+    /// numbers start again.
     ///
-    /// The first call happens before [`Journal::start_test_journal`] returns. Further calls happen only for a log on a disk, after a failed sync.
+    /// The first call happens before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
     fn epoch_began(&self, _log_name: &str) {}
 
-    /// Receives the entries of the segment number `seq`. Called in the order of the segments, after each is durable and before its pushes
-    /// are acknowledged. Runs on a blocking thread.
+    /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
+    /// that point the segment is durable, but its pushes are not yet acknowledged.
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>);
 }
 
@@ -84,7 +85,8 @@ impl std::fmt::Debug for Journal {
     }
 }
 
-/// The state that the [`Journal`] shares with its three background tasks (collect, write and apply).
+/// The state that the [`Journal`] shares with its three background tasks. These collect pushes, write them to the log, and load them into
+/// the ingester's memory.
 struct Shared {
     store: Arc<dyn LogStore>,
     ingester: String,
@@ -115,25 +117,25 @@ struct OpenEpoch {
 }
 
 impl Journal {
-    /// Begins a new write-ahead log (an epoch) and writes an empty first segment, so that the log appears in listings. Replay the logs of
-    /// [`open_older_epochs`](crate::open_older_epochs) first.
+    /// Begins a new write-ahead log, and writes an empty first segment so that the log appears in listings. Before you call this, replay
+    /// the ingester's earlier logs, which [`open_older_epochs`](crate::open_older_epochs) returns.
     #[boxed]
     pub async fn start(
         store: Arc<dyn LogStore>,
-        ingester: &str,
+        ingester_name: &str,
         config: JournalConfig,
         apply: Arc<dyn DurableEntrySink>,
     ) -> Result<Self, JournalError> {
-        if !is_ingester_name(ingester) {
-            let reason = format!("invalid ingester name {ingester:?}: use letters, digits, '-', '_' and '.'");
+        if !is_ingester_name(ingester_name) {
+            let reason = format!("invalid ingester name {ingester_name:?}: use letters, digits, '-', '_' and '.'");
             return Err(JournalError::Config { reason });
         }
-        let open = write::begin_epoch(&store, ingester).await?;
+        let open = write::begin_epoch(&store, ingester_name).await?;
         apply.epoch_began(&open.id.name());
         store.metrics().uncovered_bytes_max.set(i64::try_from(config.bytes_max.0).unwrap_or(i64::MAX));
         let shared = Arc::new(Shared {
             store,
-            ingester: ingester.to_owned(),
+            ingester: ingester_name.to_owned(),
             open: Mutex::new(open),
             ended: Mutex::default(),
             durable: AtomicU64::new(1),
@@ -152,7 +154,8 @@ impl Journal {
         let queue_bytes = Arc::new(Semaphore::new(permits.clamp(1, u32::MAX as usize >> 3)));
         let slots = Arc::new(Semaphore::new(entries));
         let (queue, waiting) = mpsc::channel(entries);
-        // One slot is enough, because the collecting task sends the next group of pushes only when the writing task is about to be free.
+        // This channel needs room for only one group of pushes. The collecting task sends the next group only once the previous write has
+        // finished.
         let (to_write, groups) = mpsc::channel(1);
         let (to_apply, durable) = mpsc::channel(APPLY_QUEUE);
         let stages = BackgroundTasks::default();
@@ -231,7 +234,8 @@ impl Journal {
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
         let seq = self.append(blank).await?;
         let now = self.log_name();
-        // If a new log was started meanwhile, `seq` may belong to either log. Fail, so that the caller tries again.
+        // If a new write-ahead log was started meanwhile, the segment number `seq` may belong to the old log or to the new one. Fail, so
+        // that the caller tries again.
         if now == open.id.name() { Ok((now, seq)) } else { Err(JournalError::Closed) }
     }
 
@@ -270,8 +274,8 @@ impl Journal {
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
         // A log that accepts no more writes is deleted as a whole, once its last segment is in blocks.
         let Some((id, last)) = ended.filter(|(_, last)| *last <= last_seq) else { return Ok(()) };
-        // Delete the ended log now only if it is on a disk. In a bucket, a suspended process may still try to write to it, so it is deleted
-        // at the next start.
+        // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
+        // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
             OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
             tracing::info!(
@@ -306,8 +310,8 @@ impl Journal {
         self.shared.late.lock().clone()
     }
 
-    /// Resolves if one of the journal's background tasks has died, which is a bug. This process can then no longer
-    /// append.
+    /// Resolves if one of the background tasks of the write-ahead log has died, which is a bug. This process can then no longer append to
+    /// the log.
     pub async fn wait_for_task_failure(&self) -> SupervisorError {
         self.stages.failed().await
     }

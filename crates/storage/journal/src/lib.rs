@@ -1,15 +1,16 @@
-//! The write-ahead log, which makes a push durable before it is acknowledged (promise P1; docs/design/log.md).
+//! The write-ahead log, which makes a push durable before it is acknowledged (docs/design/log.md). It keeps promise P1 of ARCHITECTURE.md:
+//! an acknowledged profile is never lost.
 //!
 //! A good reading order:
 //!
-//! 1. [`Segment`] is the unit that is written.
-//! 2. [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
-//!    `test-suite`) checks both.
-//! 3. [`Journal`] is the open epoch, with group commit.
-//! 4. [`OldEpoch`] replays an earlier epoch.
+//! - [`Segment`] is the unit that is written.
+//! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
+//!   `test-suite`) checks both.
+//! - [`Journal`] appends to the current log, and groups concurrent pushes into one write.
+//! - [`OldEpoch`] replays the log of an earlier run.
 //!
-//! The crate knows nothing about heads, blocks or catalogs, and does not interpret frames. It delivers durable entries through [`DurableEntrySink`],
-//! and learns what blocks cover through [`Journal::delete_flushed_segments`].
+//! The crate knows nothing about the ingester's memory, blocks or catalogs, and treats profiles as opaque bytes. It delivers durable
+//! entries through [`DurableEntrySink`]. It learns which segments are stored in blocks through [`Journal::delete_flushed_segments`].
 
 mod config;
 mod error;

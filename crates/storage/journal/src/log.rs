@@ -56,8 +56,8 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     /// Returns the default of `log.flush-bytes` for this store.
     fn flush_bytes(&self) -> usize;
 
-    /// Whether an ingester may simply begin a new log after a failed write has ended its current one. This is false if other processes
-    /// watch the log, because the ingester must then register again with the cluster.
+    /// Whether an ingester may simply begin a new log after a failed write has ended its current one. This is false for logs in a bucket,
+    /// which other processes can read and take over. The ingester must then first register again with the cluster.
     fn can_restart_epoch(&self) -> bool;
 
     /// Lists the names of all ingesters that have a log.
@@ -80,8 +80,8 @@ pub enum SegmentPutError {
     NotWritten(JournalError),
     /// The log accepts no more writes. Whether this segment was written is unknown.
     Ended(JournalError),
-    /// The segment was written, but the response came too late to be trusted, and the log accepts no more writes. The log may have been
-    /// flushed and deleted meanwhile.
+    /// The segment was written, but the store confirmed it so late that another process may have flushed and deleted the log without this
+    /// segment. The log accepts no more writes.
     TooLate(JournalError),
 }
 
@@ -100,7 +100,8 @@ pub trait WritableLog: Send + Sync + 'static {
     /// Do not cancel the call unless you will never write to this log again.
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError>;
 
-    /// Deletes segments up to and including `seq`, in ascending order, as far as the file layout allows. Never deletes the newest.
+    /// Deletes the segments with numbers up to and including `seq`, in ascending order. A segment stays if it shares a file with a later
+    /// segment that is still needed. The newest segment is never deleted.
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError>;
 
     /// Ensures that later segments share no file or object with earlier ones, so that all earlier ones can be deleted.

@@ -95,7 +95,8 @@ impl LogStore for ObjectLogStore {
     }
 }
 
-/// A point in time on both clocks. The monotonic clock may stand still while the machine is suspended, and the wall clock may jump.
+/// A point in time, read from both the monotonic clock and the wall clock. Neither is enough alone: the monotonic clock may stand still
+/// while the machine is suspended, and the wall clock may jump.
 #[derive(Clone, Copy, Debug)]
 struct Moment {
     monotonic: Duration,
@@ -115,7 +116,8 @@ impl Moment {
     }
 }
 
-/// The range of segment numbers in the current log, and when this process last confirmed that no other process had appended to it.
+/// The first and last segment number of the current write-ahead log, as this process knows them. It also records when this process last
+/// confirmed that no other process had appended to the log.
 #[derive(Clone, Copy, Debug)]
 struct KnownChain {
     /// The last segment that is known to be durable.
@@ -149,8 +151,8 @@ impl Shared {
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
-    /// Lists the log's objects with a number above `seq`. The result also has at least one earlier object if any exists, so that missing
-    /// segments can be detected. If the segment `seq` exists, the listing starts there and skips the earlier pages.
+    /// Lists at least those objects of the log whose number is above `seq`. If earlier objects exist, the result includes one or more of
+    /// them, so that the caller can detect a gap. If the segment `seq` exists, the listing starts there, which saves requests.
     async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         if seq > 0 {
             let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
@@ -202,8 +204,8 @@ impl ObjectLog {
 
     /// After a long idle time, lists the log to confirm that it still ends just before the segment `seq`.
     ///
-    /// A put is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation. The log is listed once a
-    /// quarter of that setting has passed, which leaves another quarter for the put.
+    /// A write is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation. For example, with 30 days,
+    /// that is 15 days. The log is then listed again after 7.5 days, which leaves another 7.5 days for the write.
     async fn confirm_chain_end(&self, seq: u64) -> Result<(), SegmentPutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
@@ -226,8 +228,8 @@ impl ObjectLog {
             Ok(PutOutcome::AlreadyExists) => match self.shared.read(&self.id, seq).await? {
                 // An earlier attempt succeeded, but its response was lost.
                 Some(found) if found == *bytes => Ok(PutAttempt::Durable),
-                // The key holds other bytes. They are either another process's end marker, or an earlier segment of this process whose put
-                // reported an error but took effect. In both cases the log accepts no more writes.
+                // The object exists, but with different bytes. Either another process has written the log's end marker there, or an earlier
+                // write of this process reported an error but took effect. In both cases the log accepts no more writes.
                 Some(_) => Ok(PutAttempt::Sealed),
                 None => Ok(PutAttempt::Retry),
             },
@@ -273,8 +275,8 @@ impl WritableLog for ObjectLog {
         let known_at = self.known.lock().at;
         let put_at = Moment::now(clock);
         self.put_until_resolved(seq, &bytes).await?;
-        // If this process was suspended for long, another process may have ended and deleted the log meanwhile. The put would then have
-        // recreated a segment that is never read, so it cannot be trusted (docs/design/log.md#suspended-processes).
+        // If this process was suspended for a long time, another process may have ended and deleted the log meanwhile. This write would
+        // then have created a segment that is never read, so it must not count as durable (docs/design/log.md#suspended-processes).
         if known_at.elapsed(clock) >= *tombstone_keep / 2 {
             return Err(SegmentPutError::TooLate(self.sealed()));
         }
@@ -311,8 +313,8 @@ impl WritableLog for ObjectLog {
     }
 }
 
-/// These two constants apply when the store refuses to create an object because it exists, but cannot return it either. They are the pause
-/// between attempts and the number of attempts, which together take 30 seconds.
+/// A faulty store can refuse to create an object because it exists, and yet report it as missing on a read. `ABSENT_PAUSE` is the pause
+/// between attempts in that case, and `ABSENT_MAX` is the number of attempts. Together they allow 30 seconds.
 const ABSENT_PAUSE: Duration = Duration::from_millis(50);
 const ABSENT_MAX: u32 = 600;
 
@@ -347,7 +349,8 @@ impl OldObjectLog {
                 }
             }
         }
-        // Do not skip to a higher number. If the log's ingester is still alive, it may yet create this segment.
+        // Fail instead of writing the end marker under a higher number. If the log's ingester is still alive, it may yet create a segment
+        // with this number.
         Err(JournalError::Contradiction { key: key_of(&self.id, at) })
     }
 
@@ -363,9 +366,9 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// Whether the object `seq` is an end marker (a tombstone), although later objects exist. Such a marker was written late, under the
-    /// number of a segment that was already flushed and deleted. The segments that are missing after it are in blocks too, so the gap is
-    /// not damage.
+    /// Whether the object with the number `seq` is an end-of-log marker. The caller asks this when a gap follows that object. Such a marker
+    /// was written late, under the number of a segment that was already flushed and deleted. The missing segments are then in blocks too,
+    /// so the gap is not damage.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if Segment::is_tombstone(&bytes))
     }
@@ -458,14 +461,15 @@ impl OldLog for OldObjectLog {
         loop {
             let (highest, sealed) = self.end().await?;
             if highest == 0 {
-                // The log has no objects, so its ingester never got as far as registering it. It has no data to lose, and writing an end
-                // marker would only create it.
+                // The log has no objects, so its ingester never wrote even the empty first segment. There is no data to protect, and an end
+                // marker would only create a log where none exists.
                 return Ok(0);
             }
             if sealed {
                 return Ok(highest - 1);
             }
-            // The log is listed again after this put, because the end marker stops the writer only if it has the highest number in the log.
+            // After this write, the loop lists the log again. The end marker stops the log's ingester only if it has the highest number in
+            // the log.
             self.put_tombstone(highest).await?;
         }
     }

@@ -24,17 +24,17 @@ impl std::fmt::Debug for OldEpoch {
     }
 }
 
-/// Opens all write-ahead logs of an ingester, oldest first. `except` is the name (`<ingester>/<epoch>`) of the log that is being written
-/// now, which is left out.
+/// Opens all write-ahead logs of an ingester, oldest first. `excluded_log_name` is the name (`<ingester>/<epoch>`) of the log that is being
+/// written now, which is left out.
 pub async fn open_older_epochs(
     store: &Arc<dyn LogStore>,
-    ingester: &str,
-    except: Option<&str>,
+    ingester_name: &str,
+    excluded_log_name: Option<&str>,
 ) -> Result<Vec<OldEpoch>, JournalError> {
     let mut found = Vec::new();
-    for epoch in store.epochs(ingester).await? {
-        let id = LogId { ingester: ingester.to_owned(), epoch };
-        if except != Some(id.name().as_str()) {
+    for epoch in store.epochs(ingester_name).await? {
+        let id = LogId { ingester: ingester_name.to_owned(), epoch };
+        if excluded_log_name != Some(id.name().as_str()) {
             found.push(OldEpoch::open(store, id).await?);
         }
     }
@@ -63,13 +63,13 @@ impl OldEpoch {
         self.log.seal().await
     }
 
-    /// Streams the segments with a number above `after`, in order. Call [`seal`](Self::seal) first.
+    /// Streams the segments with a number above `after_segment_number`, in order. Call [`seal`](Self::seal) first.
     ///
     /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
     /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted
     /// the segment meanwhile.
-    pub async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
-        let segments = self.log.segments(after).await?;
+    pub async fn segments(&self, after_segment_number: u64) -> Result<SegmentStream, JournalError> {
+        let segments = self.log.segments(after_segment_number).await?;
         let clock = Arc::clone(&self.clock);
         let metrics = self.metrics.clone();
         let started = self.clock.monotonic();

@@ -25,8 +25,8 @@ pub fn open_log_store(
 
 /// Returns the folder that a value of `log.url` names, or `None` for the bucket.
 pub fn log_folder(url: &str) -> Result<Option<&Path>, JournalError> {
-    // An empty value means the bucket here. If the log belongs in a local folder next to the blocks, the caller has
-    // already filled in that folder.
+    // An empty `log.url` means the bucket here. If the storage is a local folder, the caller has already replaced the empty value with a
+    // folder next to the blocks.
     if url == "bucket" || url.is_empty() {
         return Ok(None);
     }

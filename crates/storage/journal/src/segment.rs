@@ -25,7 +25,7 @@ const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
 /// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// The segment encoder normally reuses its buffers. After encoding a body larger than this size, it frees them instead.
+/// Maximum size of a segment's body after which the encoder keeps its buffers for reuse. After a larger body, it frees them.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// The encoded profiles of one push for one tenant.

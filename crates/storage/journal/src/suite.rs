@@ -1,5 +1,5 @@
-//! The conformance suite that both the disk and the bucket implementation must pass. `open` reopens the same storage on each call, like a
-//! restarted process.
+//! The tests that both implementations of the write-ahead log must pass, the one on a disk and the one in a bucket. They take a function
+//! `open` that reopens the same storage on each call, like a restarted process.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub async fn run_conformance_suite<F: Future<Output = Arc<dyn LogStore>>>(open: 
     names_are_checked(&open).await;
 }
 
-/// A test replacement for the ingester's memory in tests. It records the durable entries that the log delivers to it.
+/// Replaces the ingester's memory in tests. It records the durable entries that the write-ahead log delivers to it.
 #[derive(Debug, Default)]
 pub struct RecordingEntrySink {
     applied: Mutex<Vec<(u64, JournalEntry)>>,
@@ -81,15 +81,15 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
     (journal, head)
 }
 
-/// Ends a log with an end marker, and reads all its segments with a number above `after`.
-pub async fn replay(epoch: &OldEpoch, after: u64) -> Vec<Result<Segment, JournalError>> {
+/// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
+pub async fn replay(epoch: &OldEpoch, after_segment_number: u64) -> Vec<Result<Segment, JournalError>> {
     epoch.seal().await.unwrap();
-    epoch.segments(after).await.unwrap().collect().await
+    epoch.segments(after_segment_number).await.unwrap().collect().await
 }
 
 /// Like [`replay`], flattened to `(seq, entry)`. Panics on damage.
-pub async fn replay_entries(epoch: &OldEpoch, after: u64) -> Vec<(u64, JournalEntry)> {
-    let segments = replay(epoch, after).await;
+pub async fn replay_entries(epoch: &OldEpoch, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
+    let segments = replay(epoch, after_segment_number).await;
     let entries = |segment: Result<Segment, JournalError>| {
         let segment = segment.unwrap();
         segment.entries.into_iter().map(move |entry| (segment.seq, entry)).collect::<Vec<_>>()
@@ -195,7 +195,8 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(replay(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {
-        // The second handle simulates an ingester that has not noticed that another process has ended its log.
+        // Open the log for writing a second time. This simulates a suspended ingester that has not noticed that another process has ended
+        // its log.
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(SegmentPutError::Ended(JournalError::Sealed { .. }))));
     }

@@ -12,8 +12,8 @@ use crate::{Bucket, StorageError};
 
 /// The key of the object with the backup status, at the root of the bucket.
 pub const BACKUP_STATUS_KEY: &str = "last-backup.json";
-/// Used in place of a tenant name in the backup status. It stands for all tenants that are not listed by name, and for data that belongs to
-/// no tenant.
+/// The placeholder `*`, which the backup status uses instead of a tenant name. Its entry applies to all tenants without an entry of their
+/// own, and to data that belongs to no tenant.
 pub const ALL_TENANTS: &str = "*";
 /// Maximum number of attempts to record a run while other backup jobs overwrite the same object.
 const ATTEMPTS_MAX: u32 = 5;
@@ -21,7 +21,8 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// The oldest success and the newest failure among all destinations and tenants. Release 0.3.0 reads and writes only these two times.
+    /// The worst case over all destinations and tenants: the oldest time of a last success, and the newest time of a failure. Flamelake
+    /// 0.3.0 reads and writes only these two times.
     #[serde(flatten)]
     pub worst: BackupTimes,
     /// The results by backup destination, and then by tenant.
@@ -47,8 +48,8 @@ pub struct BackupRun {
     pub began_ms: i64,
     /// When the run ended, in Unix milliseconds.
     pub ended_ms: i64,
-    /// Whether the run included every tenant. A tenant that `outcomes` does not list then has the outcome of
-    /// [`ALL_TENANTS`].
+    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS`] in `outcomes` applies to each tenant that has no
+    /// entry of its own.
     pub covers_all: bool,
     /// The outcome for each tenant name, or for [`ALL_TENANTS`].
     pub outcomes: BTreeMap<String, BackupOutcome>,
@@ -67,8 +68,8 @@ pub enum BackupOutcome {
 
 impl BackupStatus {
     fn apply(&mut self, run: &BackupRun) {
-        // Release 0.3.0 stored only one time of success. Use it for all destinations and tenants until they have their
-        // own entries.
+        // Flamelake 0.3.0 stored only one time for the last successful backup. Use that time for each destination and tenant that has no
+        // entry of its own yet.
         let inherited_ms = self.worst.succeeded_at_ms.filter(|_| self.places.is_empty());
         let before = self.places.remove(&run.place).unwrap_or_default();
         let mut entries = if run.covers_all { BTreeMap::new() } else { before.clone() };

@@ -35,10 +35,11 @@ use crate::retry::{RetryPolicy, is_transient, with_timeout};
 
 /// Maximum number of objects in one listing. More is an error, which keeps memory bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
-/// Number of concurrent requests that each `get_ranges` call may always send, regardless of other calls.
+/// Number of concurrent requests that each `get_ranges` call may always send, even while other calls use all of the shared
+/// `SPARE_REQUESTS`.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;
-/// Number of additional concurrent requests that all `get_ranges` calls share, which limits the total number of connections. One call takes
-/// at most half of them. If none are free, it goes ahead with its own requests instead of waiting.
+/// Number of extra concurrent requests that all `get_ranges` calls share, on top of the fixed number per call. Sharing them limits the
+/// total number of connections. One call takes at most half of them, and never waits for them to become free.
 const SPARE_REQUESTS: usize = 96;
 /// Maximum number of parts of one upload in flight.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
@@ -109,8 +110,8 @@ struct Inner {
     prefix: String,
     /// Whether the store keeps deleted objects for some time.
     has_soft_delete: bool,
-    /// Whether the store keeps a folder after its last object is deleted, as detected at startup. `None` for a kind of store that never
-    /// does.
+    /// Whether the store keeps a folder after its last object is deleted. This is detected at startup. It is `None` if this type of store
+    /// never keeps empty folders.
     has_folders: Option<Arc<AtomicBool>>,
     /// Whether the store is a local folder. Byte ranges are then read one by one, instead of being merged into fewer requests.
     local: bool,
@@ -227,7 +228,8 @@ impl Bucket {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
-    /// Marks the store as one that may keep empty folders, as Azure does with a hierarchical namespace.
+    /// Marks the store as one that may keep a folder after its last object is deleted. Azure does that in accounts with a hierarchical
+    /// namespace.
     pub(crate) fn with_possible_folders(self) -> Self {
         Self { inner: Arc::new(Inner { has_folders: Some(Arc::default()), ..self.clone_inner() }) }
     }
@@ -430,7 +432,8 @@ impl Bucket {
     pub async fn delete_all(&self, keys: &[String]) -> Result<(), StorageError> {
         for some in keys.chunks(DELETE_KEYS_MAX) {
             let paths = some.iter().map(|key| self.path("delete_all", key)).collect::<Result<Vec<_>, _>>()?;
-            // Extend the timeout with the number of keys, because some stores delete them one by one.
+            // Some stores delete the keys one by one, so allow more time for more keys. Each key extends the timeout as much as a transfer
+            // of 64 KiB does.
             let allowance = (some.len() as u64) << 16;
             self.request("delete_all", &some[0], allowance, || self.delete_paths(paths.clone())).await?;
         }
@@ -586,7 +589,7 @@ impl Bucket {
 
 fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
     let cause = error as &dyn std::error::Error;
-    // A timeout is a warning, because it explains a long wait that users notice.
+    // Log a timeout as a warning, unlike other retried errors, because it explains a long wait that users notice.
     if matches!(error, StorageError::TimedOut { .. }) {
         tracing::warn!(operation, key, number, error = cause, "a request to the object store timed out; retrying");
     } else {
@@ -594,8 +597,8 @@ fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
     }
 }
 
-/// Creates the tracing span of one storage operation, for the traces that Flamelake exports about itself (`flamelake_telemetry::SPAN`). All
-/// attempts of the operation share the span.
+/// Creates the tracing span of one storage operation, which covers all its attempts. The span's target, `flamelake_telemetry::SPAN`, puts
+/// it into the traces that Flamelake exports about itself.
 fn span_of(operation: &'static str, key: &str) -> Span {
     tracing::trace_span!(target: "flamelake::span", "bucket", otel.name = format!("bucket {operation}"), key)
 }

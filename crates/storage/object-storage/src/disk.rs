@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_runtime::clock::SharedClock;
 
-/// The disk space that is kept free is at most the fraction `1 / RESERVE_SHARE` of the disk, so that a small volume stays usable.
+/// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
+/// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
-/// If the free space exceeds twice the reserve (the space that is kept free) by this amount, the measurement is reused for a short time.
-/// The disk is assumed not to fill up that fast.
+/// The margin from which a disk has plenty of free space, so that a measurement is reused for a short time. The margin is counted above
+/// twice `storage.filesystem.reserve-bytes`. A disk is assumed not to fill up by this amount in that time.
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;

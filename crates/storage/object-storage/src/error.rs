@@ -26,7 +26,7 @@ pub enum StorageError {
     #[error("the disk is full except for the space that storage.filesystem.reserve-bytes keeps free: {FREE_SPACE}")]
     OnlyReserveLeft,
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
-    #[error("storage cannot be used: {reason}")]
+    #[error("the configured storage cannot be used: {reason}")]
     Unusable {
         /// What is wrong and what to do.
         reason: String,
@@ -41,9 +41,9 @@ pub enum StorageError {
         /// The timeout that expired.
         timeout_ms: u64,
     },
-    /// The [`Arbiter`](crate::Arbiter) failed to decide which writer creates the object. The write may or may not have
-    /// taken effect.
-    #[error("cannot create object {key}: etcd (log.arbiter) failed to decide which writer may create it")]
+    /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
+    /// have taken effect.
+    #[error("cannot create object {key}: log.arbiter makes etcd choose between concurrent writers of an object, and etcd failed to decide")]
     Undecided {
         /// Key of the object.
         key: String,

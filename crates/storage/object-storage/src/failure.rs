@@ -66,7 +66,8 @@ impl RootCause {
 
     /// Whether the store does not support this kind of request. Some S3-compatible stores omit parts of the API.
     pub(crate) fn is_unsupported(&self) -> bool {
-        // The last text is Google Cloud Storage's response to a path-style DeleteObjects: <https://github.com/s3tools/s3cmd/issues/1222>.
+        // "Cannot create buckets using a POST" is how Google Cloud Storage rejects a bulk delete (DeleteObjects) with the bucket name in
+        // the path: <https://github.com/s3tools/s3cmd/issues/1222>.
         self.status() == Some(501)
             || matches!(self.code(), Some("NotImplemented" | "MethodNotAllowed"))
             || self.0.contains("Cannot create buckets using a POST")
@@ -76,8 +77,8 @@ impl RootCause {
     /// error code.
     pub(crate) fn refuses_checksum(&self) -> bool {
         let is_refused = self.is_unsupported() || matches!(self.code(), Some("InvalidArgument" | "InvalidRequest"));
-        // A bucket with Object Lock names the same header in its error, but because it requires the checksum. Do not treat that as a
-        // rejection.
+        // A bucket with Object Lock also mentions `x-amz-checksum` in its error, but to say that the checksum is required. Do not mistake
+        // that for a rejection of the checksum.
         is_refused && self.0.to_ascii_lowercase().contains("x-amz-checksum") && !self.0.contains("is required")
     }
 
@@ -94,7 +95,8 @@ impl RootCause {
             (_, Some("InvalidAccessKeyId")) => "the access key is unknown: check storage.s3.access-key-id",
             (_, Some("RequestTimeTooSkewed")) => "the clocks of this machine and the object store differ too much",
             (Some(401 | 403), _) => "access was denied: check the credentials and their permissions on the bucket",
-            // A request for credentials can also get status 404, but the client does not report that as `NotFound`.
+            // Give this advice only if the client reports `NotFound`. A request for credentials can also get status 404, but it is then
+            // reported as a different error.
             (Some(404), None) if matches!(error, object_store::Error::NotFound { .. }) => {
                 "the response does not come from an object store: check the endpoint"
             }

@@ -124,16 +124,17 @@ impl StorageFaults {
         self.inject_for_keys(operation, "", 0, times, fault);
     }
 
-    /// Injects the fault into `times` operations of this kind on keys that contain `key_part`, after skipping the first `skip`.
+    /// Injects the fault into `faulty_requests` operations of this kind on keys that contain `key_part`, after skipping the first
+    /// `skipped_requests`.
     pub fn inject_for_keys(
         &self,
         operation: StorageOperation,
         key_part: &str,
-        skip: usize,
-        times: usize,
+        skipped_requests: usize,
+        faulty_requests: usize,
         fault: StorageFault,
     ) {
-        let when = When::Between { skip, times };
+        let when = When::Between { skip: skipped_requests, times: faulty_requests };
         self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, matched: 0 });
     }
 
@@ -207,7 +208,7 @@ impl StorageFaults {
 
 /// Ends the process like a kill, without closing or flushing anything.
 fn abort(operation: StorageOperation, key: &str) -> ! {
-    tracing::warn!(?operation, key, "aborting the process on purpose, as testing.storage-faults requests");
+    tracing::warn!(?operation, key, "aborting the process on purpose, because a rule in the setting testing.storage-faults injects this fault");
     std::process::abort()
 }
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
-/// Each time this number of reads has been made, one more slow read may be sent a second time.
+/// Number of reads that earn the right to send one slow read a second time. With 20, at most one read in twenty is repeated.
 const READS_PER_HEDGE: u32 = 20;
-/// Maximum number of unused permits to repeat a slow read that can accumulate.
+/// Maximum number of repeats of slow reads that can be saved up while reads are fast.
 const SAVED_MAX: u32 = 10;
 
 /// A token bucket that limits how many slow reads are sent a second time. All reads of a [`Bucket`](crate::Bucket)
@@ -37,8 +37,8 @@ impl HedgeBudget {
     }
 }
 
-/// Runs a read. If it has not finished after the time `after`, and the budget for repeated reads allows it, starts the same read a second
-/// time. The callback `hedged` is called when that happens.
+/// Runs `read`, and starts it a second time if it is slow. That happens once the time `after` has passed, if `budget` still allows a
+/// repeat. The callback `hedged` reports the second start.
 pub(crate) async fn hedged<T, E, F: Future<Output = Result<T, E>>>(
     clock: &SharedClock,
     after: Duration,

@@ -1,6 +1,6 @@
-//! Removes the temporary files that a killed process leaves in a local bucket. The client writes `NAME#1` and renames it to `NAME` when it
-//! is complete. Listings do not show the unfinished file, so it would never be deleted, and its folder would look like a block that cannot
-//! be swept.
+//! Removes the temporary files that a killed process leaves in a bucket that is a local folder. The storage client writes a file as
+//! `NAME#1`, and renames it to `NAME` when it is complete. Listings do not show an unfinished file, so it would never be deleted. Its
+//! folder would then look like a block that garbage collection cannot remove.
 
 use std::fs::{read_dir, remove_dir, remove_file};
 use std::io;
@@ -13,12 +13,12 @@ const LOCK: &str = "lock";
 /// Limits the recursion. Real keys are never nested this deeply.
 const DEPTH_MAX: usize = 32;
 
-/// Deletes the temporary files of unfinished writes below `folder`, if they were last written before `cutoff`. Also deletes empty folders.
-/// Returns the number of deleted files.
+/// Deletes the temporary files of unfinished writes below `folder`, if they were last written before `written_before`. Also deletes empty
+/// folders. Returns the number of deleted files.
 ///
-/// Call it before this process writes. `cutoff` must be earlier than the start of any other process that may be writing there.
-pub fn remove_unfinished_files(folder: &Path, cutoff: SystemTime) -> io::Result<u64> {
-    Ok(clean(folder, cutoff, 0)?.removed)
+/// Call it before this process writes. `written_before` must be earlier than the start of any other process that may be writing there.
+pub fn remove_unfinished_files(folder: &Path, written_before: SystemTime) -> io::Result<u64> {
+    Ok(clean(folder, written_before, 0)?.removed)
 }
 
 #[derive(Default)]

@@ -1,5 +1,6 @@
-//! A small document per tenant, such as its settings (`docs/formats/documents.md#settings`). Each change stores a complete new version,
-//! called a *state*, under the next number. Put-if-absent decides which of several writers gets that number.
+//! Stores a small document per tenant, such as its settings (`docs/formats/documents.md#settings`). Each change stores a complete new
+//! version of the document under the next number. If several writers try the same number, put-if-absent lets only one of them succeed. The
+//! code calls a version a *state*.
 
 use std::future::ready;
 use std::marker::PhantomData;
@@ -24,7 +25,7 @@ const SWEEP_MAX: usize = 1000;
 #[derive(Debug, Serialize)]
 struct NewState<'a, T> {
     format: u32,
-    /// A random id, generated for each change.
+    /// A random id, generated for each change. The writer reads it back to see whether the stored version is its own.
     writer: &'a str,
     /// The random id (`writer`) of the document's previous version.
     previous: &'a str,
@@ -50,7 +51,8 @@ pub struct DocumentStateId {
     writer: String,
 }
 
-/// Reads and changes one kind of per-tenant document, with optimistic concurrency control.
+/// Reads and changes a small JSON document that each tenant has, such as its settings. Each change writes a new numbered version, and is
+/// retried if another writer was faster.
 #[derive(Debug)]
 pub struct NumberedDocument<T> {
     bucket: Bucket,
@@ -74,8 +76,8 @@ impl<T> Clone for NumberedDocument<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
-    /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes. After that time, read the
-    /// newest state again.
+    /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes to the document. After that time, read
+    /// the document's newest version again.
     pub const CHANGE_DETECTION_WINDOW: Duration = Duration::from_secs(KEEP.as_secs() / 2);
 
     /// Creates a handle to a document whose versions are stored in `tenants/<tenant>/<folder>/`. Error messages call the document
@@ -84,11 +86,11 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Self { bucket, clock, folder, root: None, what: display_name, content: PhantomData }
     }
 
-    /// Stores the document in the folder `root` instead of the tenant's folder, so that it survives the removal of the
+    /// Stores the document in the folder `folder_path` instead of the tenant's folder, so that it survives the removal of the
     /// tenant. The result must be used for only one tenant.
     #[must_use]
-    pub fn in_folder(self, root: String) -> Self {
-        Self { root: Some(root), ..self }
+    pub fn in_folder(self, folder_path: String) -> Self {
+        Self { root: Some(folder_path), ..self }
     }
 
     /// Returns the bucket in which the document is stored.
@@ -106,7 +108,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
             }
         }
         Err(StatusError::unavailable(format!(
-            "cannot read the {}: the object store lists a version that it does not return; try again",
+            "cannot read the {}: the object store lists a version of this document, but reports it as missing when it is read; try again",
             self.what
         )))
     }
@@ -131,42 +133,42 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         self.update(tenant, move |mut content| ready(change(&mut content).map(|()| (Some(content), ())))).await
     }
 
-    /// Reads the newest version of the document, passes its content to `next`, and writes the result as a new version. If another writer
-    /// was faster, it repeats these steps.
+    /// Reads the newest version of the document, passes its content to `make_next_content`, and writes the result as a new version. If
+    /// another writer was faster, it repeats these steps.
     ///
-    /// `next` returns the content to write, if any, and a result for the caller. The new version is durable when this returns.
-    pub async fn update<R, F>(&self, tenant: &TenantId, next: impl Fn(T) -> F) -> Result<R, StatusError>
+    /// `make_next_content` returns the content to write, if any, and a result for the caller. The new version is durable when this returns.
+    pub async fn update<R, F>(&self, tenant: &TenantId, make_next_content: impl Fn(T) -> F) -> Result<R, StatusError>
     where
         T: Default,
         F: Future<Output = Result<(Option<T>, R), StatusError>>,
     {
         for _ in 0..ATTEMPTS_MAX {
             let (place, content) = self.read_newest(tenant).await?.unwrap_or_default();
-            let (content, result) = next(content).await?;
+            let (content, result) = make_next_content(content).await?;
             let Some(content) = content else { return Ok(result) };
             if self.write_next_version(&place, tenant, &content).await?.is_some() {
                 return Ok(result);
             }
         }
         Err(StatusError::unavailable(format!(
-            "cannot change the {}, because of too many concurrent changes: try again",
+            "cannot save the {}, because other requests kept changing this document at the same time: try again",
             self.what
         )))
     }
 
-    /// Writes `content` as the version that follows `before`. Returns `None` if another writer was faster. After an error, the version may
-    /// or may not have been written.
+    /// Writes `content` as the version that follows `previous_version`. Returns `None` if another writer was faster. After an error, the
+    /// version may or may not have been written.
     pub async fn write_next_version(
         &self,
-        before: &DocumentStateId,
+        previous_version: &DocumentStateId,
         tenant: &TenantId,
         content: &T,
     ) -> Result<Option<DocumentStateId>, StatusError> {
         let own = DocumentStateId {
-            number: before.number.saturating_add(1),
+            number: previous_version.number.saturating_add(1),
             writer: format!("{:032x}", self.clock.random()),
         };
-        let state = NewState { format: FORMAT, writer: &own.writer, previous: &before.writer, content };
+        let state = NewState { format: FORMAT, writer: &own.writer, previous: &previous_version.writer, content };
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
         self.bucket.put_if_absent(&key, bytes.into()).await.map_err(|error| StatusError::from_coded(&error))?;
@@ -182,8 +184,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// Checks that readers will see the version `own` that was just written, and deletes old versions of the document.
     async fn confirm_and_sweep(&self, tenant: &TenantId, own: &DocumentStateId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
-        // If later versions exist, this write may have been so slow that it reused the number of an old, deleted version. It counts only if
-        // the next version names it as its predecessor.
+        // If later versions of the document exist, this write may have been so slow that it reused the number of an old, deleted version.
+        // The write has succeeded only if the next version names it as its predecessor.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {
             let next = self.read(&self.key(tenant, own.number.saturating_add(1))).await?;
             if next.is_none_or(|next| next.previous != own.writer) {
@@ -196,8 +198,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         }
         let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
         let is_old = |(number, entry): &(u64, ObjectEntry)| *number < own.number && entry.last_modified_ms < before_ms;
-        // A version is deleted by the age of the version that replaced it, not by its own age. Readers may have relied on it until it was
-        // replaced.
+        // Delete a version only if the version that replaced it is old enough. Its own age does not matter, because readers may have relied
+        // on it until it was replaced.
         let replaced = listed.windows(2).filter(|pair| is_old(&pair[1]));
         let old: Vec<String> = replaced.take(SWEEP_MAX).map(|pair| pair[0].1.key.clone()).collect();
         if let Err(error) = self.bucket.delete_all(&old).await {

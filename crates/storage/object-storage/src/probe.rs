@@ -9,8 +9,8 @@ use futures::future::{join, join_all};
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Number of keys for which one round of the probe sends concurrent creates. Each key gets only two concurrent creates,
-/// because some stores delay every further writer for seconds.
+/// Number of keys that one round of the store's check tries to create. Each key gets only two concurrent creates, because some stores delay
+/// every further writer for seconds.
 const NAMES: usize = 8;
 /// Number of rounds in the full check for operators. The startup probe runs only one round.
 const EXAMINED_ROUNDS: usize = 8;
@@ -61,9 +61,10 @@ impl Bucket {
     /// Tests every feature that a server needs from an object store. It tests the store's own conditional creates, even if etcd is
     /// configured to decide between writers (`log.arbiter`). Writes 5 MiB and deletes them again.
     ///
-    /// Set `checks_versioning` if a version id implies that old versions are kept, as on S3 and Azure.
+    /// If `should_check_versioning` is true, it also reports whether the bucket keeps old versions of objects. Set it only for stores in
+    /// which a version id implies that, such as S3 and Azure.
     #[boxed]
-    pub async fn check_features(&self, checks_versioning: bool) -> Vec<StoreFeatureCheck> {
+    pub async fn check_features(&self, should_check_versioning: bool) -> Vec<StoreFeatureCheck> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let finding = |what, outcome: Result<String, StorageError>| StoreFeatureCheck {
@@ -77,7 +78,7 @@ impl Bucket {
             finding("conditional creates", creates),
             finding("uploads in parts", bucket.probe_parts(&format!("{folder}/parts")).await),
         ];
-        if checks_versioning {
+        if should_check_versioning {
             findings.push(finding(
                 "old versions",
                 bucket.keeps_versions().await.map(|keeps| match keeps {
@@ -167,8 +168,8 @@ impl Bucket {
                 }
                 refuse("after concurrent creates, the object does not contain the data of the successful request")
             }
-            // If a response was lost, it is possible that no create reports success. The caller still checks that the
-            // object is listed.
+            // None of the concurrent creates reported success. That is possible if the winner's response was lost, so accept it. The caller
+            // still checks that the object is listed.
             [] => Ok(()),
             _ => refuse(
                 "it does not honour conditional creates (If-None-Match: *): more than one create of the same object succeeded",
@@ -188,7 +189,7 @@ pub const VERSIONING_WARNING: &str = "the bucket keeps old versions: without the
 fn refuse(fault: &str) -> Result<(), StorageError> {
     let reason = format!(
         "the object store failed the startup check: {fault}. Use a store with atomic conditional creates \
-         (AWS S3, GCS, Azure, MinIO, Cloudflare R2, Ceph from Squid on, or a local folder), or set log.arbiter: etcd, so that etcd decides between concurrent writers"
+         (AWS S3, GCS, Azure, MinIO, Cloudflare R2, Ceph Squid or later, or a local folder). Alternatively, set log.arbiter: etcd, so that etcd decides between concurrent writers"
     );
     Err(StorageError::Unusable { reason })
 }

@@ -15,7 +15,8 @@ use crate::ObjectEntry;
 #[derive(Debug)]
 pub struct StoreClockEstimate {
     clock: SharedClock,
-    /// The earliest time that the object store's clock can have shown when this process's monotonic clock was 0. In Unix milliseconds.
+    /// A lower bound for the object store's clock, in Unix milliseconds, at the moment when this process's monotonic clock was 0. Adding
+    /// the current monotonic time gives a lower bound for the store's current time.
     origin_ms: AtomicI64,
 }
 

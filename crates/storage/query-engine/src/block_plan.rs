@@ -1,5 +1,5 @@
 //! Plans which parts of a block a query needs, before any of them is read. With the plan, a block in a remote store can be fetched in a few
-//! round trips, and its partitions can be summed in parallel.
+//! round trips. The block's partitions, which each hold one service, can also be processed in parallel.
 
 use std::sync::Arc;
 
@@ -28,20 +28,20 @@ use crate::{PartitionInfo, ProfileSource, SourceError};
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
 
-/// The partitions (per-service parts) and tables of a block that one query reads.
+/// Lists which tables and partitions of a block one query reads. A partition holds the data of one service.
 #[derive(Debug)]
 pub struct BlockReadPlan {
     /// The numbers of the partitions that may contain matching rows, in ascending order.
     parts: Vec<u16>,
     needs: ReadRequirements,
-    /// The prefetched tables of series, profiles and rollups (precomputed sums). They are present if the series' labels had to be read to
-    /// find the matching partitions.
+    /// Keeps the block's prefetched tables of series, profiles and precomputed sums in memory. It is set if planning had to read the
+    /// series' labels to find the matching partitions.
     index: Option<ReadAheadGuard>,
 }
 
 impl BlockReadPlan {
-    /// Plans which parts of the block the query reads. `source` is the block or a view of it, and only its partitions are considered.
-    /// Returns `None` if the query can be answered from `block.json` alone.
+    /// Plans which parts of the block the query reads. `source` is the block, or a view that exposes only some of its partitions. Returns
+    /// `None` if the query can be answered from the block's metadata (`block.json`) alone.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -54,8 +54,8 @@ impl BlockReadPlan {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
         admitted.retain(|partition| filter.may_match_partition(partition));
-        // Read the table of locations (code addresses) in two more cases. A function search needs it to list the addresses that have no
-        // function name. Uploaded debug information needs it to resolve addresses to names.
+        // Two kinds of query need the table of code locations in addition to function names. A function search needs it to list the
+        // addresses that have no function name. Other queries need it if uploaded debug information resolves addresses to names.
         let lists_addresses = needs.functions && admitted.iter().any(|it| !it.native_build_ids.is_empty());
         if lists_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
             needs.symbols = Some(SymbolDetail::Locations);
@@ -72,10 +72,10 @@ impl BlockReadPlan {
     }
 
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
-    pub fn estimate_partition_cost(&self, reader: &BlockReader, part: u16) -> u64 {
-        let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
-        // If the query reads samples, estimate its cost by their number alone. The estimate decides how many parallel tasks are used, and
-        // each task fetches its samples with a separate request. That pays off only if there are many samples.
+    pub fn estimate_partition_cost(&self, reader: &BlockReader, partition_number: u16) -> u64 {
+        let Some(partition) = reader.meta().partitions.get(usize::from(partition_number)) else { return 0 };
+        // If the query reads samples, estimate its cost by the number of samples alone. The estimate decides how many parallel tasks are
+        // used. Each task fetches its samples with a separate request, so further tasks pay off only if there are many samples.
         if self.needs.samples.is_some() {
             return partition.samples;
         }
@@ -95,8 +95,8 @@ impl BlockReadPlan {
         Ok(reader.split_for_read_ahead(&self.parts, self.needs)?)
     }
 
-    /// Prefetches the tables that the query needs from the partitions `parts`, and their samples if possible. The fetched bytes stay in
-    /// memory until the result is dropped.
+    /// Prefetches the tables that the query needs from the partitions `partition_numbers`, and their samples if possible. The fetched bytes
+    /// stay in memory until the result is dropped.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -105,25 +105,25 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        parts: &[u16],
+        partition_numbers: &[u16],
     ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), SourceError> {
-        let tables = async { Ok::<_, SourceError>(reader.read_ahead(parts, self.needs).boxed().await?) };
-        if self.index.is_none() && !reader.is_index_cached(parts) {
+        let tables = async { Ok::<_, SourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
+        if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
             return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
         }
-        // The profile rows are available, so the byte ranges of the samples can be computed now. If the samples are too large to prefetch,
-        // the caller fetches them in several steps.
+        // The table of profiles says where each profile's samples are stored. It is available now, so the byte ranges of the samples can be
+        // computed. If the samples are too large to prefetch, the caller fetches them in several steps.
         let samples = async {
-            let plan = self.locate_samples(reader, query, parts).await?;
-            let fits = plan.leading_partitions_that_fit(reader, parts, READ_AHEAD_BYTES_MAX).boxed().await? == parts;
-            let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAheadGuard::default() };
+            let plan = self.locate_samples(reader, query, partition_numbers).await?;
+            let fits = plan.leading_partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await? == partition_numbers;
+            let ahead = if fits { plan.fetch(reader, partition_numbers).boxed().await? } else { ReadAheadGuard::default() };
             Ok((ahead, plan))
         };
         let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;
         Ok(([tables, samples], plan))
     }
 
-    /// Locates the samples that the query needs from the partitions `parts` and that still have to be fetched.
+    /// Locates the samples that the query needs from the partitions `partition_numbers` and that still have to be fetched.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -132,17 +132,17 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        parts: &[u16],
+        partition_numbers: &[u16],
     ) -> Result<SampleFetchPlan, SourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
             return Ok(SampleFetchPlan::default());
         };
         let has_sums = |part: &u16| reader.meta().partitions[usize::from(*part)].tables.service_step_s > 0;
-        let sums = filter.sums.filter(|_| parts.iter().any(has_sums));
-        if sums.is_none() && !reader.needs_uncached_samples(parts, samples)? {
+        let sums = filter.sums.filter(|_| partition_numbers.iter().any(has_sums));
+        if sums.is_none() && !reader.needs_uncached_samples(partition_numbers, samples)? {
             return Ok(SampleFetchPlan::default());
         }
-        let selected = select_series(&PartitionSubset::new(reader, parts), &filter).await?;
+        let selected = select_series(&PartitionSubset::new(reader, partition_numbers), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
         if let Some(UsablePrecomputedSums::Stacks(cells)) = sums {
@@ -170,10 +170,11 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
     Ok(false)
 }
 
-/// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
+/// Returns which tables of a block the query reads, and the filter that selects its series. Returns `None` if the block's metadata
+/// (`block.json`) is enough to answer the query.
 fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
-    // A stack filter can match on source files and binaries too. The function tree has only names, so such a query also needs the table of
-    // locations.
+    // A query with a stack filter also needs the table of code locations. The filter can match source files and binaries, and the tree of
+    // functions has only function names.
     let functions =
         Some(if query.stack_filter().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
@@ -251,9 +252,9 @@ impl std::fmt::Debug for PartitionSubset<'_> {
 }
 
 impl<'a> PartitionSubset<'a> {
-    /// Creates a view of the partitions `parts`, which must be in ascending order.
-    pub fn new(block: &'a BlockReader, parts: &'a [u16]) -> Self {
-        Self { block, parts }
+    /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
+    pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
+        Self { block, parts: partition_numbers }
     }
 
     fn source(&self) -> &dyn ProfileSource {

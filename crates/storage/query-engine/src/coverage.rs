@@ -1,7 +1,7 @@
 //! Computes coverage: the times at which each profiled process pushed profiles. It reads no samples.
 //!
-//! A block stores push summaries, each of which describes consecutive pushes of one process. Individual profiles are read only where those
-//! summaries do not align with the query's time range or its step interval.
+//! A block stores push summaries, each of which describes consecutive pushes of one process. A summary is usable only if it aligns with the
+//! query's time range and time buckets. For the remaining times, individual profiles are read.
 //!
 //! The rows are read twice. The first pass identifies the pushes: rows with the same time and profile id belong to one push. The second
 //! pass adds the totals of the selected series to the push summaries of their process.
@@ -33,8 +33,8 @@ const PUSH_BYTES: usize = 24;
 
 /// Returns, for every selected process, summaries of when it pushed profiles.
 ///
-/// To identify processes, the query must list the sample labels (labels that differ within one push, such as `handler`). If unlisted ones
-/// are found, they are returned, and the caller must repeat the query with them.
+/// A process is identified by its labels, except for sample labels. Those are labels such as `handler`, which differ within one push. The
+/// query must list all sample labels. If further ones are found, they are returned, and the caller must repeat the query with them.
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -54,8 +54,8 @@ pub(crate) async fn query_coverage(
         for scan in &mut scans {
             scan.find_pushes(&mut found.new_sample_labels, stats).await?;
         }
-        // Skip the summing if an unlisted sample label (one that differs within a push) was found. Each of its values would wrongly count
-        // as a separate process, so the caller has to repeat the query anyway.
+        // Skip adding up the totals if the scan found a new sample label, that is, a label that differs within one push. Each of its values
+        // would wrongly count as a separate process, so the caller has to repeat the query anyway.
         for scan in scans.into_iter().filter(|_| found.new_sample_labels.is_empty()) {
             let part = scan.sum().await?;
             points += part.count_points();
@@ -71,8 +71,8 @@ pub(crate) async fn query_coverage(
     Ok(found)
 }
 
-/// The state of one scan for the pushes in a partition. Each partition is scanned twice. One scan handles its *pools*, which are groups of
-/// similar processes whose pushes the block has already added up. The other handles the remaining series.
+/// The state of one scan that finds the pushes in a partition (one service's data). Each partition is scanned twice. One scan handles the
+/// *pools*, which are groups of similar processes whose pushes the block has already added up. The other handles the remaining series.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -88,16 +88,16 @@ struct Scan<'a> {
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessPushCoverage>,
-    /// The block's precomputed summaries of pushes that the query uses. The rows within one inner slice all have the same series and the
-    /// same *owner*. One push can be split into several series, and the owner is the series under which the push is counted.
+    /// The summaries of pushes that were precomputed in the block, as far as the query uses them. Each inner slice holds rows with the same
+    /// series and the same `owner`. If one push was split into several series, `owner` is the series under which that push is counted.
     stored: Vec<&'a [PushSummaryRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
 impl<'a> Scan<'a> {
-    /// Prepares two scans of a partition. The first is for its pools (groups of similar processes that the block has already added up), and
-    /// the second for its remaining series.
+    /// Prepares the two scans of a partition. The first covers the groups of similar processes whose pushes the block has already added up,
+    /// called pools. The second covers the remaining series.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -166,10 +166,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds each selected pool (a group of similar processes that the block has already added up) as if it were one process. It gets the
-    /// labels of the pool's first process.
+    /// Adds each selected pool as if it were one process, with the labels of the pool's first process. A pool is a group of similar
+    /// processes whose pushes the block has already added up.
     ///
-    /// Labels that differ within one push of a pool are added to `new_labels`, because they also apply to processes outside the pool.
+    /// Labels that differ within one push of a pool are added to `new_labels`. They must not be used to tell processes apart outside the
+    /// pool either.
     fn add_pools(&mut self, members: &[PushSummaryRow], new_labels: &mut SampleLabelNames) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
@@ -193,7 +194,8 @@ impl<'a> Scan<'a> {
         self.selected.sort_unstable();
     }
 
-    /// Loads the precomputed push summaries that `plan` names, and records the time ranges that they leave uncovered.
+    /// Loads the summaries of pushes that were precomputed in the block and that `plan` lists. It also records the time ranges without such
+    /// summaries, for which individual profiles must be read.
     async fn load_summaries(&mut self, plan: PushReadPlan) -> Result<(), SourceError> {
         let PushReadPlan { sections, gaps } = plan;
         let cells = self.cells();
@@ -202,7 +204,8 @@ impl<'a> Scan<'a> {
         self.gaps = gaps.iter().map(|gap| cells.clip_to_query_range(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
-            // The profile table was prefetched. Decode it even if no series needs it. Otherwise every query would fetch it again.
+            // Read the prefetched table of profiles, even though this call asks for no series. Reading decodes and caches the table.
+            // Otherwise every query would fetch it again.
             source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
         for section in sections {
@@ -227,8 +230,8 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Finds when each selected process pushed profiles. One push can contain series that seem to belong to two processes. The labels in
-    /// which those series differ are then really sample labels, and are added to `new_labels`.
+    /// Finds when each selected process pushed profiles. Two series can seem to belong to different processes, and yet share a push. The
+    /// labels in which they differ then describe samples instead of processes, and are added to `new_labels`.
     async fn find_pushes(
         &mut self,
         new_labels: &mut SampleLabelNames,
@@ -252,8 +255,8 @@ impl<'a> Scan<'a> {
             }
         }
         let hasher = foldhash::quality::FixedState::default();
-        // Maps the hash of each push to the first series in which the push was seen. A retried push that was stored twice occurs twice in
-        // that series. It is counted twice, because its values are also summed twice.
+        // Maps the hash of each push to the first series in which the push was seen. If a client retried a push and both copies were
+        // stored, the push occurs twice in that series. It is counted twice, because queries also add up its values twice.
         let mut first_series = HashMap::<u64, u32, RandomState>::default();
         for (is_selected, all) in [(true, &self.selected), (false, &self.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
@@ -266,7 +269,7 @@ impl<'a> Scan<'a> {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
                             Entry::Vacant(new) if is_selected => *new.insert(series),
-                            // A push without any selected series does not count.
+                            // This push was not seen in any series that the query selects, so ignore it.
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {
@@ -292,8 +295,8 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Adds the total of each selected series to the pushes of its process, which an earlier pass has found. Unlike that pass, it applies
-    /// the whole selector, including matchers on labels that differ within one push.
+    /// Adds up the profile totals of the selected series, for the pushes that `find_pushes` has found. `find_pushes` ignores matchers on
+    /// labels that differ within one push, such as `handler`. This step applies the whole selector, including those matchers.
     async fn sum(mut self) -> Result<PushCoverage, SourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
@@ -338,7 +341,8 @@ impl<'a> Scan<'a> {
 /// The index of a process, and the values of the query's `group_by` labels.
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
-/// Adds up the profile totals of each process, per group of the query's `group_by` labels (see [`GroupSumsByPushSummary`]).
+/// Adds up the totals of profiles, separately for each process and each combination of `group_by` label values (see
+/// [`GroupSumsByPushSummary`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -346,8 +350,9 @@ struct Totals<'a> {
 }
 
 impl<'a> Totals<'a> {
-    /// Adds `(time in milliseconds, total)` pairs to a process. Each pair goes to the summary of pushes whose time span contains it.
-    /// Consecutive pairs usually fall into the same summary, so the last lookup is reused.
+    /// Adds the `(time in milliseconds, total)` pairs of some profiles to the sums of one process. The process has one sum per span of
+    /// consecutive pushes, and each pair goes to the span that contains its time. Consecutive pairs usually fall into the same span, so the
+    /// last lookup is reused.
     fn add(&mut self, processes: &[ProcessPushCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();

@@ -1,9 +1,9 @@
 //! Computes the self and total value of each function over time. Samples are first summed by time bucket and by node of the function tree.
 //! One pass over the affected nodes then turns each bucket's sums into per-function values, so no stack is walked per sample.
 //!
-//! A partition is read a few time buckets at a time (see `slices`), so that memory stays bounded for any time range. If the buckets are
-//! long enough to use rollups (precomputed sums), each bucket is read separately. A rollup can be used only if it fits completely in one
-//! bucket.
+//! The data of a service is read a few time buckets at a time (see `slices`), so that memory stays bounded for any time range. Blocks also
+//! store precomputed sums, called rollups. A rollup can be used only if it fits completely in one bucket. So if the buckets are long enough
+//! for rollups, each bucket is read separately.
 
 mod slices;
 mod cells;
@@ -30,8 +30,8 @@ use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
 use crate::{ProfileSource, QueryCache, SourceError};
 
-/// Computes the time series of every selected function, for each combination of the `group_by` label values (a group). It also returns each
-/// group's total over all functions, from which callers calculate a function's share.
+/// Computes a time series for every selected function and every combination of `group_by` label values. For each combination, it also
+/// returns the total over all functions, from which callers calculate a function's share.
 pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -100,8 +100,8 @@ pub(crate) async fn query_function_series(
     cells.finish()
 }
 
-/// Answers a function series query from the cached sum of each partition's samples. This works only if the query has a single time bucket
-/// and groups by nothing but the service.
+/// Computes per-function values from one cacheable sum of samples per partition (one service's data). This works only if the query has a
+/// single time bucket, and groups by no label other than the service.
 async fn from_partition_sums(
     sums: &PartitionSumReader<'_>,
     series_query: &FunctionSeriesQuery,
@@ -142,7 +142,7 @@ impl Groups {
     }
 }
 
-/// Everything that is needed to read the samples of one partition, a few time buckets (a slice) at a time.
+/// Reads the samples of one partition (one service's data), a few time buckets at a time. Such a batch of time buckets is called a slice.
 struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
@@ -157,8 +157,8 @@ struct SliceReader<'a> {
 }
 
 impl SliceReader<'_> {
-    /// Reads the samples of a slice (a few consecutive time buckets). Returns their sums by stack for each cell (one time bucket of one
-    /// group of series), in the order of `slice.cells`.
+    /// Reads the samples of a few consecutive time buckets, and adds them up by stack. The result has one entry per element of
+    /// `slice.cells`, in the same order. Each of these elements is one time bucket of one group of series.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
         let stacks = self.symbols.stack_count();
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();

@@ -16,8 +16,8 @@ pub(crate) async fn search_functions(
     query: &PartialQuery,
     index_query: &FunctionSearchQuery,
 ) -> Result<FunctionSearchResult, SourceError> {
-    // The list of found functions stops growing at the query's limit. The other size limits are checked later, after the results of all
-    // blocks and ingesters are merged.
+    // The list of found functions stops growing at the query's limit on functions. Other limits on the size of the result are checked
+    // later, after the results of all blocks and ingesters are merged.
     let mut index = FunctionSearchResult::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {

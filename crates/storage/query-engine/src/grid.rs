@@ -3,8 +3,8 @@
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 
-/// The time buckets of a query. Each is `step` long, and they end at `start, start + step, …`, up to the end of the query's range. The
-/// arithmetic uses 128-bit integers, because a bucket can be years long.
+/// The time buckets of a query. The first bucket ends at the start of the query's range, and each further bucket ends one step interval
+/// later. The arithmetic uses 128-bit integers, because a bucket can be years long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeGrid {
     start_ms: i128,

@@ -1,5 +1,5 @@
-//! Heatmap queries: converts each profile or span to a dot (a time and a value), grouped by label values. The querier later bins the dots
-//! into cells, because the range of the values is known only after all results have been merged.
+//! Answers heatmap queries. Each profile or span becomes a dot, which is a time and a value, and the dots are grouped by label values. The
+//! querier later sorts the dots into the heatmap's cells, because the range of the values is known only after all results are merged.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

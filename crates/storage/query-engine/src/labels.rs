@@ -109,8 +109,8 @@ fn reduce(labels: &Labels, names: &[String]) -> Labels {
     Labels::from_pairs(names.filter_map(|name| labels.get(name).map(|value| (name, value))))
 }
 
-/// Builds the label sets from the service name and profile types of each partition, without reading any series. This is the fast path for
-/// Grafana's frequent requests for services and profile types.
+/// Builds the label sets of a label query without reading any series, from the service name and profile types in each partition's metadata.
+/// This is the fast path for Grafana's frequent requests for services and profile types.
 fn summaries(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
@@ -134,8 +134,8 @@ pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
     pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
 }
 
-/// Whether a label is internal, so that label queries hide it. One such label names the sampling rule that kept a profile. The others are
-/// markers, such as the one for profiles without samples.
+/// Whether a label is internal, so that label queries hide it. One internal label names the ingestion sampling rule that kept a profile.
+/// Others mark special profiles, such as those without samples.
 fn is_annotation(name: &str) -> bool {
     name == label_name::SAMPLING_RULE || empty_profile::is_hidden_label(name)
 }

@@ -1,7 +1,7 @@
 //! Implements `SampleFilter::leaf_skips`, which removes matching functions from the leaf end of each stack. The value of the stack then
 //! counts for the innermost remaining function.
 //!
-//! The nodes are resolved once per partition, so each expression is tested only once for each name.
+//! The new leaf of every call path is computed once per partition, so each regular expression is tested only once for each function name.
 
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_symbols::SymbolSource;
@@ -17,8 +17,8 @@ impl LeafMap {
     pub(crate) fn resolve(symbols: &dyn SymbolSource, skips: &[FunctionRegex]) -> Self {
         let count = if skips.is_empty() { 0 } else { symbols.function_node_count() };
         let mut leaves: Vec<u32> = (0..count).collect();
-        // Several expressions can apply to a stack. The first one that leaves at least one frame wins. So go through them in reverse order,
-        // and let earlier ones overwrite the results of later ones.
+        // Several of the regular expressions can apply to a stack. The first one that leaves at least one frame must win. So apply them in
+        // reverse order, and let earlier ones overwrite the results of later ones.
         for skip in skips.iter().rev() {
             let mut is_skipped = vec![None; symbols.name_count() as usize];
             let mut ends = vec![0; count as usize];

@@ -1,11 +1,11 @@
-//! The query engine for every source of profiles: a block, or an ingester's head (the rows in its memory). It selects series, filters rows,
-//! aggregates by integer ids, and resolves names last.
+//! The query engine. It runs a query on one source of profiles: a block, or the rows in an ingester's memory. It selects series, filters
+//! rows, aggregates by integer ids, and resolves names last.
 //!
-//! The engine does no I/O of its own, and does not know the API's message types. Each answer is an exact partial result of `model::query`.
-//! The merged result therefore does not depend on how rows are spread over sources.
+//! The engine does no I/O of its own, and does not know the API's message types. For each source it returns an exact partial result, as
+//! `model::query` defines it. The merged result therefore does not depend on how rows are spread over sources.
 //!
-//! The time for a query grows with the rows in its range, plus the size of the function trees that it touches. It does not grow with
-//! samples times stack depth. Label queries never read rows (docs/design/queries.md#queries-that-read-no-samples).
+//! The time for a query grows with the number of rows in its range, and with the size of the function trees that it touches. Deep stacks do
+//! not add a cost per sample. Label queries never read rows (docs/design/queries.md#queries-that-read-no-samples).
 
 mod source;
 mod result_cache;

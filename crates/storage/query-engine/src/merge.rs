@@ -1,4 +1,5 @@
-//! Instantiates the generic merger of the `model` crate with the code that adds up pprof profiles, because `model` cannot parse pprof.
+//! Defines the type that merges partial query results. The generic merger is in the `model` crate, which cannot parse pprof. So this module
+//! supplies it with the code that adds up pprof profiles.
 
 use flamelake_model::merge;
 use flamelake_pprof::PprofSum;

@@ -27,8 +27,8 @@ use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 /// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
 struct PartitionSum {
-    /// The summed values, usually as one call tree. Data in an ingester's memory can have a second tree, for the stacks that arrived after
-    /// the first tree's structure was built.
+    /// The summed values, usually as one call tree. For data in an ingester's memory, the tree's structure is reused from an earlier query.
+    /// Newer stacks go into a second tree.
     trees: Vec<SourceTree>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
@@ -104,8 +104,8 @@ impl<'a> PartitionSumReader<'a> {
         };
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
-        // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory then counts only against the cache, and
-        // not against the query's memory limit too.
+        // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
+        // cache's limit, and not also against the query's memory limit.
         let hand_out =
             |tree: SourceTree| if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
@@ -132,7 +132,7 @@ impl<'a> PartitionSumReader<'a> {
     }
 
     /// Lists each selected series with the first and last nanosecond to read, for use in a cache key. The times are clamped to the time
-    /// span of the series. All query ranges that contain the whole series therefore give the same key.
+    /// span of the series. Two queries with different ranges therefore get the same key if both ranges contain the whole series.
     fn list_rows(&self, partition: &SelectedPartition) -> Vec<(u32, i64, i64)> {
         let mut rows = Vec::with_capacity(partition.series.len());
         for &series in &partition.series {
@@ -163,8 +163,8 @@ impl<'a> PartitionSumReader<'a> {
         let sums = StackSums::with_partial_sums(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
-        // Building the call trie (the tree of all call paths) is expensive, and an ingester's data keeps growing. So reuse a trie that was
-        // built earlier, and put the newer stacks into a second, small tree.
+        // Building the tree of all call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse a tree
+        // that was built for the older stacks, and put the newer stacks into a second, small tree.
         if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, cache)).flatten() {
             let stacks = older.stack_count();
             let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();
@@ -206,10 +206,10 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
-/// Whether a function series query is answered from the cached sum of each partition's samples.
+/// Whether a query for per-function time series is answered from one cacheable sum of samples per partition.
 ///
-/// One exception is a query that has a stack filter and requests only totals. It needs no function names, so reading its samples directly
-/// is cheaper than building those sums.
+/// That is not done if the query has a stack filter and requests only the total over all functions. Such a query needs no function names,
+/// so reading its samples directly is cheaper than building those sums.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
     let needs_no_tree = series.functions.selects_nothing() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree

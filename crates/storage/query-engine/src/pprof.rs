@@ -76,12 +76,14 @@ pub(crate) async fn export_pprof(
         yield_to_other_tasks().await;
     }
     builder.add_timing(covered.coverage);
-    // Count an extra 50% against the query's memory limit for the encoded profile, which is smaller than the builder's tables.
+    // Encoding needs memory in addition to the builder's tables. The encoded profile is smaller than those tables, so count half of their
+    // size on top against the query's memory limit.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
 }
 
-/// Returns the total depth of all stacks with a value. Returns 0 if the partition has too few stacks for their memory to matter.
+/// Returns the total number of frames in the stacks that the export will write, to estimate their memory. Returns 0 if the partition has so
+/// few stacks that their memory does not matter.
 fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> usize {
     const STACKS_MIN: u32 = 4096;
     if symbols.stack_count() < STACKS_MIN {
@@ -99,7 +101,8 @@ fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -
     frames
 }
 
-/// Maximum number of profile ids that are tracked to detect duplicates. Above this limit, a profile is counted once for each of its series.
+/// Maximum number of profile ids that are remembered, so that a profile that was split into several series is counted once. Beyond this
+/// limit, a profile is counted once for each of its series.
 const PROFILES_SEEN_MAX: usize = 1 << 20;
 
 /// Adds up the time that the matching profiles cover. A profile that was split into several series by its sample labels is counted once.

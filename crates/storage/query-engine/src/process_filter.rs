@@ -1,7 +1,7 @@
-//! A view of stored profiles that has only the pushes that a [`ProcessFilter`] accepts.
+//! A view of stored profiles that has only the pushes of the processes that a [`ProcessFilter`] accepts.
 //!
-//! It narrows the series and times of each read. Every kind of query therefore works on it unchanged, and precomputed sums (rollups) are
-//! still used.
+//! The view restricts each read to the series and time ranges of those processes. Every kind of query therefore works on it unchanged, and
+//! can still use precomputed sums.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -80,8 +80,7 @@ pub struct QueryCache {
 struct Access {
     cache: ResultCache,
     tenant: TenantId,
-    /// The value of the cache's access counter when the query began. The query may evict only entries that have not been used after that
-    /// point.
+    /// The value that the cache's access counter had when the query began. The query may evict only entries that have not been used after that.
     began: u64,
     now: Duration,
 }
@@ -128,12 +127,12 @@ impl ResultCache {
         Self(Arc::new(Mutex::new(Entries { bytes_max, ..Entries::default() })))
     }
 
-    /// Returns the cache handle for a new query of `tenant`, and drops the entries that have been idle for too long. `now` is a monotonic
-    /// time.
-    pub fn begin_query(&self, tenant: &TenantId, now: Duration) -> QueryCache {
+    /// Returns the cache handle for a new query of `tenant`, and drops the entries that have been idle for too long. `monotonic_now` is a
+    /// monotonic time.
+    pub fn begin_query(&self, tenant: &TenantId, monotonic_now: Duration) -> QueryCache {
         let mut entries = self.0.lock();
-        let expired = entries.expire(now);
-        let access = Access { cache: self.clone(), tenant: tenant.clone(), began: entries.uses, now };
+        let expired = entries.expire(monotonic_now);
+        let access = Access { cache: self.clone(), tenant: tenant.clone(), began: entries.uses, now: monotonic_now };
         // Freeing large values takes time, so release the lock first.
         drop(entries);
         drop(expired);
@@ -214,7 +213,8 @@ impl Access {
         dropped.extend(entries.remove(&slot));
         entries.add(slot.clone(), entry);
         while entries.bytes > entries.bytes_max {
-            // If all entries have been used since this query began, discard the new entry instead of evicting one.
+            // The cache is over its limit. If every entry has been used since this query began, none may be evicted, so discard the new
+            // entry.
             let Some(oldest) = entries.find_oldest(|entry| entry.used <= self.began) else {
                 dropped.extend(entries.remove(&slot));
                 return false;

@@ -48,7 +48,8 @@ impl RowFilter {
             || batch.traces.get(at).is_some_and(|id| *id != [0; 16] && self.traces.binary_search(id).is_ok()))
     }
 
-    /// Returns the stacks and values of a profile, or `None` if its samples have to be filtered one by one.
+    /// Returns all stack ids and values of a profile, if the filter accepts every sample. Returns `None` if the samples have to be filtered
+    /// one by one.
     pub(crate) fn unfiltered_samples<'b>(
         &self,
         batch: &SampleBatch<'b>,

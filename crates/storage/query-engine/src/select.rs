@@ -16,7 +16,8 @@ use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
 
 /// Number of series that are read from a block or an ingester's memory in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
-/// Number of series that are matched before the query yields to other tasks. Opening a partition counts as [`PARTITION_SERIES`] series.
+/// Number of series that are tested against the selector before the query yields to other tasks. Opening a partition counts as much work as
+/// testing [`PARTITION_SERIES`] series.
 const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
 /// The shortest time bucket for which a query uses rollups (precomputed sums).
@@ -34,10 +35,11 @@ pub(crate) struct SeriesFilter<'a> {
     /// default, only label queries include them.
     stripped: bool,
     /// The names of the labels that differ within one push, such as `handler`. It is set only for coverage queries, which find when each
-    /// process pushed. They read whole pushes, so they ignore matchers on these labels and also select profiles without samples.
+    /// process pushed. Such queries must see whole pushes. So they ignore matchers on these labels, and also select profiles without
+    /// samples.
     sample_labels: Option<&'a SampleLabelNames>,
     processes: Option<&'a ProcessFilter>,
-    /// The kind of precomputed block sums that can answer the query, if any.
+    /// Which kind of a block's precomputed sums can answer the query. `None` if the query cannot use any of them.
     pub(crate) sums: Option<UsablePrecomputedSums>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
@@ -112,8 +114,8 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether the partition can have a matching series.
     pub(crate) fn may_match_partition(&self, partition: &PartitionInfo) -> bool {
-        // A partition's metadata omits the types of profiles that have no samples. Coverage queries, which find when each process pushed,
-        // need those profiles too, so they skip the type check.
+        // A partition's metadata lists only the profile types that have samples. Queries for the times at which processes pushed also need
+        // profiles without samples, so they skip the check of the profile type.
         let types = &partition.profile_types;
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)

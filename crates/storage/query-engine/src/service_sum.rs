@@ -1,8 +1,8 @@
-//! Adds up the samples of one service across many blocks (docs/design/queries.md#a-service-is-summed-once). All versions of the service
-//! share one symbol table in the sum.
+//! Adds up the samples of one service across many blocks (docs/design/queries.md#a-service-is-summed-once). The result has one symbol table
+//! for all versions of the service.
 //!
-//! Queries can run on the sum as if it were a block with a single profile. Filters, flame graphs and tables over a long range then read one
-//! partition instead of one per day.
+//! Queries can run on the result as if it were a block with a single profile. Over a long time range, filters, flame graphs and tables then
+//! process the service's stacks once, instead of once per daily block.
 
 use std::sync::Arc;
 
@@ -50,14 +50,15 @@ struct GrowingSum {
     /// The sum of each stack's values, indexed by stack id. It wraps around on overflow.
     sums: Vec<i64>,
     stats: QueryStats,
-    /// True if these sums hold only the later rows. The sums of the earlier rows reached the memory limit, and were already returned to the
-    /// caller.
+    /// Whether these sums lack the samples that were added first. That happens if the builder reached its memory limit, returned the
+    /// earlier sums to the caller, and started again.
     is_rest: bool,
 }
 
 impl ServiceSampleSumBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
-    /// if one sum per stack cannot answer the query, or if other queries are unlikely to reuse the sum.
+    /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
+    /// result.
     pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.sample_filter()?;
@@ -86,8 +87,8 @@ impl ServiceSampleSumBuilder {
         Some(Self { query, series, bytes_max, growing: Mutex::default() })
     }
 
-    /// Returns the query that reads the rows and symbols of this sum. Callers use it as the sum's cache key, and to plan what to fetch from
-    /// each block.
+    /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,
+    /// and to plan what to fetch from each block.
     pub fn query(&self) -> &Arc<PartialQuery> {
         &self.query
     }
@@ -145,8 +146,8 @@ impl ServiceSampleSumBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the summed samples, and whether they include everything that was added. They do not if [`Self::add`] reached the memory
-    /// limit and has already returned a part.
+    /// Returns the summed samples, and true if they include everything that was added. The flag is false if [`Self::add`] reached the
+    /// memory limit, and has already returned some of the sums.
     pub fn finish(&self) -> (ServiceSampleSum, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
@@ -163,8 +164,8 @@ impl GrowingSum {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
-            // A sum of positive values can overflow and become negative, and queries would then ignore it. So store it as three positive
-            // values that add up to the same number with the same overflow.
+            // A sum of positive values can overflow and become negative, and queries ignore negative samples. So store such a sum as up to
+            // three positive samples. Adding them overflows in the same way, and gives the original sum.
             let parts = if sum > 0 { [sum, 0, 0] } else { [i64::MAX, 1, sum - i64::MIN] };
             for part in parts.into_iter().take_while(|part| *part > 0) {
                 stacks.push(stack);
@@ -215,7 +216,8 @@ impl CacheValue for ServiceSampleSum {
     }
 }
 
-/// The time range arguments are ignored, because the sum's single profile is in the range of every query that runs on it.
+/// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
+/// query that runs on them.
 #[async_trait]
 impl ProfileSource for ServiceSampleSum {
     fn name(&self) -> String {

@@ -1,5 +1,5 @@
-//! Applies a limit on the number of call tree nodes to a pprof export. Each stack is cut off where it leaves the call paths that the limit
-//! keeps (docs/design/queries.md#exports-with-a-limit-on-nodes).
+//! Applies the limit on the number of call tree nodes to a pprof export (docs/design/queries.md#exports-with-a-limit-on-nodes). The limit
+//! keeps only some call paths. Each stack is shortened to its longest prefix that is one of those paths.
 
 use std::collections::HashMap;
 
@@ -59,8 +59,8 @@ impl<'a> KeptCallPaths<'a> {
             }
             let parent = symbols.stack_parent(stack);
             let is_shown = |stack: u32| listed[symbols.function_node(stack) as usize] != HIDDEN;
-            // A location can hold a kept function with a dropped function inlined into it. Keep such a location, because the querier needs
-            // the total of the kept function.
+            // One location can hold two functions: a caller that the export keeps, and an inlined callee that it drops. Keep such a
+            // location, because the querier needs the caller's total.
             let has_inlined = || is_shown(parent) && symbols.location(location).lines.len() > 1;
             let above = last_shown[parent as usize];
             last_shown[stack as usize] =

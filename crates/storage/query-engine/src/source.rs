@@ -24,7 +24,7 @@ pub enum PartitionContentId {
     Head {
         /// The partition's revision. It changes with every change to the partition, and no other partition has the same value.
         revision: u64,
-        /// The number of a segment of the write-ahead log. Only the rows of later segments are part of the contents.
+        /// The partition's contents include only the rows from write-ahead log segments with a number above this one.
         above: u64,
     },
 }
@@ -108,8 +108,8 @@ pub trait ProfileSource: Send + Sync {
     ) -> Result<(), SourceError> {
         self.samples(part, series, from, to, SampleColumns::default(), sink).await
     }
-    /// Returns the underlying block, if its [precomputed sums](flamelake_block::sums) are valid for this source. A view that filters out
-    /// rows returns `None`.
+    /// Returns the underlying block, if queries may use its [precomputed sums](flamelake_block::sums). A view that hides some rows returns
+    /// `None`, because those sums would include the hidden rows.
     fn sums(&self) -> Option<&BlockReader> {
         None
     }

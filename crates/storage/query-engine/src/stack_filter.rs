@@ -18,8 +18,8 @@ use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 
 /// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
-/// The cached call trie (the tree of all call paths) of an ingester's partition goes out of date as new stacks arrive. It is rebuilt when
-/// it lacks more than the fraction `1 / GROWTH_SHARE` of the stacks.
+/// Decides when the cached tree of an ingester's call paths is rebuilt, because new stacks make it outdated. With 8, it is rebuilt when it
+/// lacks more than one eighth of the partition's stacks.
 const GROWTH_SHARE: u32 = 8;
 
 impl CacheValue for FilteredSymbols {
@@ -32,10 +32,10 @@ impl CacheValue for FilteredSymbols {
     }
 }
 
-/// Returns two texts for use in cache keys. The first has the stack filter's rules. The second has the tenant's overrides of what counts as
-/// the own code of `service`, as opposed to libraries.
+/// Describes a stack filter as two texts, for use in cache keys. The first text has the filter's rules. The second has the tenant's
+/// overrides of which code of `service` counts as the user's own, as opposed to libraries.
 ///
-/// Callers must add the filter's granularity (the unit of code that one frame represents) to the key themselves.
+/// The texts do not say whether frames are functions, files or packages. Callers must add that granularity to the key themselves.
 pub(crate) fn describe_stack_filter(stacks: &StackFilter, service: &str) -> (String, Option<String>) {
     (stacks.to_string(), stacks.corrections.get(service).map(ToString::to_string))
 }
@@ -76,8 +76,8 @@ pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> A
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
-/// Like [`with_trie`], but the result may lack the newest stacks. An ingester's symbols grow with most pushes, and building the tree of all
-/// call paths pays off only if many queries share it.
+/// Like [`with_trie`], returns a copy of the symbols with a tree of all call paths, but the copy may lack the newest stacks. An ingester's
+/// symbols grow with most pushes, and building the tree pays off only if many queries share it.
 ///
 /// Returns `None` if the symbols already have that tree, or if a new one could not be cached.
 pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCache) -> Option<Arc<dyn SymbolSource>> {

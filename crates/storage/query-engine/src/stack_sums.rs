@@ -16,12 +16,12 @@ use flamelake_runtime::yield_to_other_tasks;
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
 const DENSE_SHARE: u32 = 16;
 
-/// A cost ratio for choosing between a dense array and a hash table of sums. Clearing and reading this number of array slots takes as long
-/// as one hash table lookup.
+/// One hash table lookup takes as long as clearing and reading this number of array slots. The ratio decides whether sums are kept in a
+/// hash table or in an array with one slot per stack.
 const SLOTS_PER_SAMPLE: u64 = 32;
 
-/// A cost ratio for choosing between a dense array of sums and a plain list of samples. This number of array slots takes as much memory,
-/// and roughly as much time, as one listed sample.
+/// One sample in a list takes as much memory, and roughly as much time, as this number of array slots. The ratio decides whether samples
+/// are listed, or summed in an array with one slot per stack.
 const SLOTS_PER_LISTED_SAMPLE: u32 = 2;
 
 /// The sum of the sample values for each stack id. The sums wrap around on overflow.
@@ -37,8 +37,8 @@ impl StackSums {
         Self::Sparse { sums: HashMap::default(), stacks }
     }
 
-    /// Like [`new`](Self::new), for a caller that aggregates the result further. While there are few samples, they are only appended to a
-    /// list, so the result may contain several partial sums for one stack.
+    /// Like [`new`](Self::new), but a stack may end up with several partial sums, which the caller must add up. While there are few
+    /// samples, they are only appended to a list instead of being summed.
     pub(crate) fn with_partial_sums(stacks: u32) -> Self {
         // Reserve the full capacity now: memory that is never written costs nothing, while growing the list would copy it.
         Self::Listed { parts: Vec::with_capacity((stacks / SLOTS_PER_LISTED_SAMPLE) as usize), stacks }
@@ -203,8 +203,8 @@ pub(crate) async fn sum_stacks(
 
 /// Passes the samples of some series of the partition `part` to `sink`.
 ///
-/// If `columns` is `None`, it reads rollups (precomputed sums) where possible. A block can have rollups per series and for the whole
-/// service. Those for the whole service are used first, if `filter` allows them.
+/// If `columns` is `None`, it reads precomputed sums (rollups) instead of single samples where possible. A block can have such sums for
+/// each series and for the whole service. It prefers the sums for the whole service, if `filter` allows them.
 pub(crate) async fn read_samples(
     source: &dyn ProfileSource,
     part: u32,

@@ -26,7 +26,7 @@ use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, QueryCache, SourceError};
 use flamelake_runtime::yield_to_other_tasks;
 
-/// Returns the points of every group, sorted by group.
+/// Returns one time series for each combination of `group_by` label values, sorted by those values.
 pub(crate) async fn query_time_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -120,20 +120,20 @@ struct Buckets<'a> {
     points: Vec<GroupPoints>,
     /// The series of the current partition.
     entries: std::sync::Arc<[SeriesEntry]>,
-    /// The group of each selected series.
+    /// For each selected series, the index of its combination of `group_by` label values.
     group_of: HashMap<u32, usize, RandomState>,
     /// For each selected series that a sampling rule has kept, the annotation that names the rule.
     annotation_of: HashMap<u32, Label>,
     /// Whether the query's profile type measures a state (a gauge, such as memory in use) rather than an amount per period.
     all_states: bool,
-    /// The series of the current partition that measure a gauge, such as memory in use. A gauge is averaged over the number of profiles.
-    /// Labels on samples can split one profile into several series, so these series must not count the same profile twice.
+    /// The series of the current partition that measure a gauge, such as memory in use. A gauge is averaged, so its profiles must be
+    /// counted correctly. One profile can be split into several of these series by labels on its samples, but must be counted only once.
     states: HashSet<u32, RandomState>,
-    /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several series. It maps `(group,
-    /// profile id)` to the first such series, and only rows of that series are counted.
+    /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several series. The key is the index
+    /// of a result series and a profile id. The value is the first stored series with that profile, and only its rows are counted.
     ///
-    /// A retried push that was stored twice occurs twice in that series, so it is counted as often as it is summed. One map per partition
-    /// is enough, because all series of a profile are in the same partition.
+    /// If a retried push was stored twice, it occurs twice in that series. It is then counted twice, just as its value is added twice. One
+    /// map per partition is enough, because all series of a profile are in the same partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
     /// Whether each row of the partition is the sum of an hour of profiles, as in old blocks. Such a row counts as the number of profiles
     /// that it sums, and is never returned as an exemplar (an example profile).

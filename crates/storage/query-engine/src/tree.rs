@@ -12,7 +12,8 @@ use flamelake_runtime::yield_to_other_tasks;
 use crate::partition_sum::PartitionSumReader;
 use crate::{SourceError, bounds};
 
-/// Combines the summed samples of all selected partitions into the result of one query. Only samples with a positive value are included.
+/// Builds the result of one flame graph or function table query, by combining the summed samples of all selected partitions. Only samples
+/// with a positive value are included.
 pub(crate) struct TreeReader<'a> {
     pub(crate) sums: PartitionSumReader<'a>,
     pub(crate) stats: &'a mut QueryStats,
@@ -30,7 +31,8 @@ impl TreeReader<'_> {
         Ok(all)
     }
 
-    /// Returns the trees of all partitions as a set, which postpones the expensive merging by function name.
+    /// Returns the call trees of all partitions as a set of separate trees. Merging them by function name is expensive, so it is postponed
+    /// unless memory is short.
     pub(crate) async fn read_tree_set(self, demand: &TopKRequest) -> Result<TreeSet, SourceError> {
         let mut all = TreeSet::new(demand.clone());
         let bytes_max =
@@ -45,8 +47,8 @@ impl TreeReader<'_> {
 
     /// Returns the self value and the total of each selected function.
     pub(crate) async fn read_function_sums(self, functions: &FunctionSelector) -> Result<FunctionSums, SourceError> {
-        // `tables` is a stack in which each table is less than half as long as the one below it. Tables of similar size are merged to keep
-        // it that way. Merging every service into one long table would take quadratic time.
+        // Keep `tables` ordered so that each table is less than half as long as the one before it, by merging tables of similar size.
+        // Merging every service directly into one long table would take quadratic time.
         let mut tables = Vec::<FunctionSums>::new();
         let mut add = |tree: SourceTree| {
             let mut table = tree.function_sums(functions);

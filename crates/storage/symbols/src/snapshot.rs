@@ -80,8 +80,8 @@ impl Rows {
     }
 }
 
-/// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. Its name ids are the ids of all strings in the table, so some of
-/// them are not function names.
+/// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. It uses the table's string ids as the ids of function names.
+/// Some name ids therefore refer to other strings, such as file names.
 #[derive(Clone, Debug)]
 pub struct SymbolSnapshot {
     rows: Arc<Rows>,

@@ -54,8 +54,8 @@ struct Index {
     stack_fingerprints: FingerprintIndex,
 }
 
-/// The function names of each location, outermost first. Each new stack needs them. Looking them up through the location, its lines and
-/// their functions would miss the CPU's caches three times.
+/// The function names of each location, outermost first, which are needed for each new stack. They are stored here for speed. Reaching them
+/// through the location, its lines and their functions would miss the CPU's caches three times.
 #[derive(Debug, Default)]
 struct LocationNames {
     /// The string ids of the function names, concatenated over all locations.
@@ -90,14 +90,14 @@ impl SymbolTable {
         Self { rows, index: Index::default(), scratch: Scratch::default() }
     }
 
-    /// Interns all symbols of one encoded profile (`frame`), and sets `out[i]` to the table's id for the profile's stack `i`. The cost is
-    /// linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_frame(&mut self, frame: &ProfileFrame, out: &mut Vec<u32>) {
+    /// Interns all symbols of one encoded profile (`frame`), and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
+    /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
+    pub fn intern_frame(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
-        out.clear();
-        out.reserve(frame.stack_ends.len());
-        self.intern_stacks(frame, out);
+        table_stack_ids.clear();
+        table_stack_ids.reserve(frame.stack_ends.len());
+        self.intern_stacks(frame, table_stack_ids);
     }
 
     /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.
@@ -140,8 +140,8 @@ impl SymbolTable {
         }
     }
 
-    /// Translates, hashes and looks up each batch of stacks in three separate loops, so that the CPU does not stall on the result of the
-    /// previous step.
+    /// Adds the stacks of one profile to the table, in batches. Three separate loops translate a batch's location ids, hash its stacks and
+    /// look them up. That way, the CPU does not wait for one step's result before it starts on the next stack.
     fn intern_stacks(&mut self, frame: &ProfileFrame, out: &mut Vec<u32>) {
         let Self { rows, index, scratch } = self;
         let ids = &scratch.locations[..];
@@ -187,8 +187,9 @@ impl Index {
         self.stacks.push(&mut rows.stacks, StackNode { parent, location, function_node })
     }
 
-    /// Returns the node of the function tree below which the functions of `location` are added. If all callers so far are addresses without
-    /// a name, that is the root. Otherwise a thread's start address would split stacks that users see as equal.
+    /// Returns the node of the function tree below which the functions of `location` are added. If `location` is the stack's first one with
+    /// a function name, that is the root, so the unnamed addresses before it are left out. Otherwise the start address of a thread would
+    /// separate stacks that users see as equal.
     fn function_node_above(&self, rows: &Rows, parent: u32, location: u32) -> u32 {
         let has_lines = |location: u32| !self.location_names.range(location).is_empty();
         if has_lines(location) {

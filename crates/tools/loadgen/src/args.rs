@@ -132,8 +132,8 @@ impl Args {
     pub(crate) fn fleet(&self) -> anyhow::Result<SimulatedFleet> {
         let mut cpu = Vec::new();
         let mut rng = StdRng::seed_from_u64(0);
-        // The seed changes which stacks are sampled, but not which stacks exist. Runs with different seeds therefore simulate the same
-        // programs.
+        // Build the set of possible stacks with a fixed seed. `--seed` then changes only which of them are sampled, so runs with different
+        // seeds simulate the same programs.
         for recording in recordings(&self.cpu_recording, Recording::go_compiler_cpu)? {
             let population = CpuPopulation::new(recording, self.stacks, &mut rng)?;
             if population.len() < self.stacks {

@@ -106,8 +106,8 @@ impl LoadShape {
     }
 }
 
-/// The simulated programs that the services run, each built from a recorded profile. If there are several CPU or heap recordings, they are
-/// assigned to the services round-robin.
+/// The programs that the simulated services run. Each is built from a recorded pprof file. If there are several CPU or heap recordings, the
+/// services use them in turn.
 #[derive(Debug)]
 pub(crate) struct SimulatedFleet {
     /// The CPU stacks of each recorded program. There is at least one.
@@ -168,7 +168,8 @@ fn labels(slot: &ScheduledProfile) -> Vec<LabelPair> {
         ("version", VERSIONS[usize::from(slot.version)].to_owned()),
     ];
     if slot.is_heap {
-        // The allocations are already those of one minute, so the server must not subtract the previous profile.
+        // This heap profile contains only the allocations of one minute, not a running total. `__delta__="false"` tells the server not to
+        // subtract the previous profile.
         labels.push(("__delta__", "false".to_owned()));
     }
     labels.into_iter().map(|(name, value)| LabelPair { name: name.to_owned(), value }).collect()

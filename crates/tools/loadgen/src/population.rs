@@ -42,10 +42,11 @@ pub(crate) struct CpuPopulation {
 }
 
 impl CpuPopulation {
-    /// Builds a set of `size` stacks to sample from, by dropping the rarest recorded stacks or by generating new ones. It has fewer if no
-    /// more can be generated. A size of 0 keeps exactly the recorded stacks.
+    /// Builds a set of `size` stacks to sample from, by dropping the rarest recorded stacks or by generating new ones. The set is smaller
+    /// if no more stacks can be generated. A size of 0 keeps exactly the recorded stacks.
     ///
-    /// The probability of sampling a recorded stack follows its value of the recording's last sample type.
+    /// A recorded stack is sampled in proportion to its value in the recording. If the recording has several sample types, the last one is
+    /// used.
     pub(crate) fn new(recording: Recording, size: usize, rng: &mut impl Rng) -> anyhow::Result<Self> {
         let weighed =
             recording.stacks.iter().map(|(stack, values)| (stack.clone(), values.last().map_or(0, |last| *last)));
@@ -54,7 +55,7 @@ impl CpuPopulation {
         let rarest = weighed
             .last()
             .context(
-                "a CPU recording has no sample with a positive value: pass another pprof file with --cpu-recording",
+                "the recorded CPU profile has no sample with a positive value: pass another pprof file with --cpu-recording",
             )?
             .1;
         let frequent = weighed.iter().take_while(|(_, weight)| *weight > rarest).count();
@@ -96,10 +97,10 @@ impl HeapPopulation {
     pub(crate) fn new(recording: Recording) -> anyhow::Result<Self> {
         ensure!(
             recording.stacks.iter().all(|(_, values)| values.len() == 4),
-            "a heap recording requires the values alloc_objects, alloc_space, inuse_objects and inuse_space"
+            "the file of --heap-recording must be a Go heap profile with the four sample types alloc_objects, alloc_space, inuse_objects and inuse_space"
         );
         let allocated_bytes = WeightedIndex::new(recording.stacks.iter().map(|(_, values)| values[1] as f64))
-            .context("a heap recording requires positive values of alloc_space")?;
+            .context("the file of --heap-recording has no usable allocations: its alloc_space values must not be negative or all zero")?;
         Ok(Self { recording, allocated_bytes })
     }
 

@@ -51,8 +51,8 @@ pub(crate) struct CpuReading {
 }
 
 impl CpuReading {
-    /// Returns the CPU seconds used since an earlier reading. It uses the per-thread counters, unless the per-process counters show that
-    /// time is missing from them.
+    /// Returns the CPU seconds that the server has used since the measurement `earlier`. It uses the precise per-thread counters if
+    /// possible. If the per-process counters show more time, for example because a thread has exited, it uses those instead.
     pub(crate) fn seconds_since(&self, earlier: &Self) -> f64 {
         let used_ns = |(id, now): (&OsString, &u64)| now.saturating_sub(earlier.threads_ns.get(id).map_or(0, |ns| *ns));
         let by_threads = self.threads_ns.iter().map(used_ns).sum::<u64>() as f64 / 1e9;
@@ -82,7 +82,7 @@ fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
 fn status_bytes(pid: u32, key: &str) -> anyhow::Result<u64> {
     let status = read(pid, "status")?;
     let line =
-        status.lines().find_map(|line| line.strip_prefix(key)).with_context(|| format!("process {pid} has ended"))?;
+        status.lines().find_map(|line| line.strip_prefix(key)).with_context(|| format!("cannot measure the memory of the server process {pid}, because it has exited"))?;
     let kib: u64 =
         line.split_whitespace().next().context("a memory line in /proc/<pid>/status has no value")?.parse()?;
     Ok(kib * 1024)

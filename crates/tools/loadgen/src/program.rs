@@ -17,7 +17,8 @@ const SHARED_CODE: [&str; 10] =
     ["runtime", "internal/", "sync", "syscall", "net/", "encoding/", "crypto/", "java", "std::", "core::"];
 /// The offset by which each new version of a service shifts all code addresses.
 const ADDRESS_SHIFT: u64 = 0x1_2340;
-/// Each new version shifts the line numbers of one function in `EDITED_EVERY`, to simulate source edits.
+/// Simulates source edits: each new version of a service shifts the line numbers of some functions. With 10, every tenth function is
+/// affected.
 const EDITED_EVERY: usize = 10;
 /// The fastest gzip level that uses dynamic Huffman codes, as Go's profiler does.
 const GZIP_LEVEL: u32 = 2;

@@ -58,7 +58,7 @@ impl PushRun {
         let workers =
             workers.map(|connection| tokio::spawn(work(connection, Arc::clone(&requests), Arc::clone(&next))));
         let outcomes = tokio::select! {
-            outcomes = futures::future::try_join_all(workers) => outcomes.context("a task that sends pushes failed")?,
+            outcomes = futures::future::try_join_all(workers) => outcomes.context("internal error: a task of the load generator panicked while it was sending pushes")?,
             never = watch_memory(self.process.as_ref(), &mut self.resident_peak) => match never {},
         };
         self.elapsed += begun.elapsed();

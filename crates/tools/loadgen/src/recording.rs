@@ -138,6 +138,6 @@ impl Indexes {
         self.by_id
             .get(&id)
             .copied()
-            .with_context(|| format!("the profile refers to {} {id}, which it does not define", self.kind))
+            .with_context(|| format!("the pprof file is malformed: it refers to the {} with id {id}, but does not define it", self.kind))
     }
 }

@@ -41,8 +41,8 @@ fn moved((start, end): TimeRangeMs, run: usize) -> TimeRangeMs {
 struct Timing {
     connection: Connection,
     times_ms: Vec<f64>,
-    /// The server's CPU time before each run. A run is charged all CPU time until the next reading, which includes work that follows the
-    /// response.
+    /// The server's accumulated CPU time before each run of the query. The difference between two entries is the cost of one run, including
+    /// any work that the server does after its response.
     readings: Vec<CpuReading>,
     first_answer: Option<prost::bytes::Bytes>,
 }

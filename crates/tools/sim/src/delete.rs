@@ -1,4 +1,5 @@
-//! The delete requests of a simulation run: which pushed profiles each one selects, and how far it has got according to the stored objects.
+//! Simulated delete requests. This module determines which pushed profiles a request selects. It also reads a request's progress from the
+//! objects that the compactor has stored for it.
 
 use flamelake_compactor::DeleteRequest;
 use flamelake_model::TimestampMs;

@@ -37,25 +37,25 @@ use crate::world::{Event, ProcessId, World, panic_text};
 
 /// After all faults are repaired, queries must succeed within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
-/// How long the final check waits after a simulated operator mistake. In this time, every process lists the catalog, and garbage collection
-/// deletes all files that it considers unused. Any data loss then becomes visible.
+/// How long the final check waits after a simulated operator mistake. In this time, every process reloads the catalog, and garbage
+/// collection deletes all files that it considers unused. Any data loss then becomes visible.
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// The interval between two rounds of the final check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// Extra phases of the final check after an operator's mistake: wait for garbage collection, and then restart every process.
+/// After a simulated operator mistake, the final check has two more phases: wait for garbage collection, then restart every process.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
 /// Maximum number of events per run. A run with more is assumed to be in an endless loop, and fails.
 const EVENTS_MAX: u64 = 2_000_000;
 
 /// Runs the simulation for one seed.
-pub fn run_simulation(seed: u64, plant: PlantedBug) -> SimulationReport {
-    simulate(seed, plant, false)
+pub fn run_simulation(seed: u64, planted_bug: PlantedBug) -> SimulationReport {
+    simulate(seed, planted_bug, false)
 }
 
 /// Like [`run_simulation`], but also records the trace.
-pub fn run_simulation_with_trace(seed: u64, plant: PlantedBug) -> SimulationReport {
-    simulate(seed, plant, true)
+pub fn run_simulation_with_trace(seed: u64, planted_bug: PlantedBug) -> SimulationReport {
+    simulate(seed, planted_bug, true)
 }
 
 thread_local! {
@@ -268,7 +268,7 @@ impl Driver {
                 process.spawn(job(process.endpoints.service()));
                 self.world.wake(at);
             }
-            // No process listens on this address. Dropping the job fails the caller's request immediately.
+            // No process listens on this address. Drop the request, which makes the caller fail immediately.
             None => {
                 drop(job);
                 self.world.wake_all();
@@ -643,7 +643,7 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
-        // The check cannot pass until every delete has stored its final receipt. Until then, deleted profiles could still reappear.
+        // Deleted profiles can reappear until their delete request has recorded that it is finished. The check waits for that.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();

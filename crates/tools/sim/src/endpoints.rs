@@ -94,7 +94,7 @@ impl FrontEnd {
 /// The kind of clean shutdown that a process is asked to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ShutdownMode {
-    /// The process commits all its data and leaves the ring.
+    /// The process writes all its data to committed blocks, and removes itself from the list of cluster members.
     Leave,
     /// The process stays registered in the ring (the list of cluster members), because it will restart.
     Pause,

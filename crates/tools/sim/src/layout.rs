@@ -1,5 +1,5 @@
-//! Decides how a simulation run organises its blocks. This covers whether tenants are split into shards (blocks with a part of the
-//! services), and which compactors merge them. It also covers when catalogs may be upgraded to format 2.
+//! Decides three things about a simulation run: whether a tenant's blocks are split by service, which compactors merge them, and when
+//! catalogs may be upgraded to format 2. A block with only some of a tenant's services is called a shard.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use crate::world::{EPOCH_NS, World};
 /// The member name of the second compactor, which only some runs have.
 pub(crate) const SECOND_COMPACTOR: &str = "c1";
 
-/// Decides how a simulation run organises its blocks. Each setting is the run's seed modulo a small number. The choice of releases uses
-/// other numbers, so that all combinations occur.
+/// Decides how a simulation run organises its blocks, based on the run's seed. Each setting depends on the remainder of the seed after
+/// division by a small number. Other random choices, such as the release, use other divisors, so that all combinations occur.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout(pub(crate) u64);
 
 impl Layout {
-    /// Whether the run splits tenants into shards (blocks with a part of the services). In such a run, a compaction's time window has more
-    /// services than one block may hold. The number of shards then grows with the tenant.
+    /// Whether the run splits a tenant's blocks into shards, which each hold only some of the services. Such a run pushes more services
+    /// than one block may hold. The number of shards then grows with the tenant's number of services.
     pub(crate) fn has_shards(self) -> bool {
         self.0 % 5 < 3
     }
@@ -42,8 +42,8 @@ impl Layout {
         EPOCH_NS + i64::from(frame) * step_ms * 1_000_000
     }
 
-    /// Returns the service name for the pushed profile with the number `frame`. In runs that test sharding, each service is spread over
-    /// seven names, to exceed the limit of services per block.
+    /// Returns the service name for the pushed profile with the number `frame`. Runs that split blocks by service need more services than
+    /// one block may hold. They turn each `name` into seven names, such as `name-0` to `name-6`.
     pub(crate) fn service(self, name: &str, frame: u32) -> String {
         if self.has_shards() { format!("{name}-{}", frame % 7) } else { name.to_owned() }
     }
@@ -81,8 +81,8 @@ pub(crate) fn common_format(
     }
 }
 
-/// Decides which tenants a simulated compactor is responsible for. With two compactors, there are two modes. Either each owns one tenant
-/// and they share the merges, or both own all tenants and race.
+/// Decides which tenants a simulated compactor is responsible for. Runs with two compactors have two modes. In one, each compactor is
+/// responsible for one tenant, and both help with the merges. In the other, both are responsible for all tenants and race with each other.
 #[derive(Debug)]
 pub(crate) struct CompactorOwnership {
     seat: Option<CompactorPosition>,

@@ -1,5 +1,6 @@
-//! Records what was pushed, and checks query results against it. Acknowledged profiles must be visible, counted once, and seen only by
-//! their tenant (P1 to P4). Mistakes must not destroy rows (P9), and deleted rows must not return (P10).
+//! Records what was pushed, and checks query results against the promises in ARCHITECTURE.md. Acknowledged profiles must be visible,
+//! counted once, and seen only by their tenant (P1 to P4). An operator's mistakes must not destroy rows (P9), and deleted rows must not
+//! return (P10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +27,8 @@ pub(crate) struct Ledger {
 struct FrameState {
     number: u32,
     service: &'static str,
-    /// Whether a delete may remove this profile. That is the case if the delete matches it and had not yet stored its fence when the
-    /// profile was pushed. The fence is the log position up to which a delete applies.
+    /// Whether a delete request is allowed to remove this profile. A delete applies only up to a position in the write-ahead log, which it
+    /// stores as its *fence*. So the flag is set if a matching delete had not yet stored its fence when the profile was pushed.
     may_be_deleted: bool,
     /// At least one push of this profile was acknowledged.
     acknowledged: bool,
@@ -72,8 +73,8 @@ impl Ledger {
     /// Returns a delete request that was accepted, but has not stored its receipt (the record that it has finished).
     pub(crate) fn unfinished_delete(&self, world: &World) -> Option<Delete> {
         let mut stored = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "request.json"));
-        // After catalog damage, block files without a `block.json` are kept for an operator to inspect. A delete cannot store its final
-        // receipt while they exist, so require only that it has rewritten its blocks.
+        // After damage to the catalog, block files without a `block.json` are kept for an operator to inspect. While they exist, a delete
+        // request cannot record that it has finished. In that case, require only that it has rewritten its blocks.
         let may_wait = |delete: &Delete| self.has_mistake && world.objects.lock().has_unfinished_block(delete.tenant);
         let last_object = |delete: &Delete| if may_wait(delete) { "rewritten.json" } else { "receipt.json" };
         stored.find(|(delete, _)| !delete.has_stored(world, last_object(delete))).map(|(delete, _)| delete.clone())
@@ -90,11 +91,12 @@ impl Ledger {
         }
     }
 
-    /// Returns the profiles that a query starting now must find. With `include_seen`, this includes unacknowledged profiles that earlier
-    /// answers contained.
+    /// Returns the profiles that a query starting now must find, and those that it must not find. With `include_seen`, the query must also
+    /// find unacknowledged profiles that earlier answers contained.
     ///
-    /// Such a profile can disappear again for a while. If its ingester is unreachable, another ingester answers from that ingester's log,
-    /// and includes every durable segment. The original ingester includes a segment only after it has acknowledged it.
+    /// An unacknowledged profile can appear and then disappear for a while. While its ingester is unreachable, another ingester reads that
+    /// ingester's log, and returns every durable profile. When the original ingester answers again, it returns only the profiles that it
+    /// has acknowledged.
     pub(crate) fn expected(&self, world: &World, tenant: &str, include_seen: bool) -> ExpectedFrames {
         let frames = self.frames.get(tenant).into_iter().flatten();
         let is_owed = |state: &FrameState| state.acknowledged || (include_seen && state.seen);
@@ -123,8 +125,9 @@ impl Ledger {
             ));
         }
         for name in expected.absent.iter().filter(|name| found.contains_key(*name)) {
-            // After a simulated mistake, deleted profiles may reappear for a while. Until a process notices that commits are lost, its
-            // queries read an older version of the catalog. The prefix P9 makes the failure count only if it persists.
+            // After a simulated operator mistake, deleted profiles may reappear for a while. Until a process notices that commits are lost,
+            // its queries read an older version of the catalog. A failure whose message starts with `P9` is tolerated, unless it still
+            // occurs at the end of the run.
             let prefix = if self.has_mistake { "P9, P10" } else { "P10" };
             wrong.push(format!("{prefix}: {name} of {tenant} was deleted but has reappeared"));
         }

@@ -1,11 +1,11 @@
-//! Simulated operator mistakes. A mistake may hide rows for a while, but must never destroy them (guarantee P9).
+//! Simulated operator mistakes. A mistake may hide rows for a while, but must never destroy them (promise P9 in ARCHITECTURE.md).
 
 use std::time::Duration;
 
 /// The correct retention, which is longer than any run.
 pub(crate) const RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
-/// How long the simulated compactors wait before they delete an expired block. No process keeps a wrong retention or a wrong clock for
-/// longer than this, even if it is frozen in the meantime.
+/// How long the simulated compactors wait before they delete an expired block. The simulation corrects a wrong retention or a wrong clock
+/// within this time, even for a process that is frozen meanwhile.
 pub(crate) const RETENTION_GRACE: Duration = Duration::from_secs(400);
 /// How long a block must be missing from the catalog before its files are deleted. The time is short, so that it elapses within a run.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
@@ -13,8 +13,8 @@ pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 /// A mistake that a simulated operator makes.
 #[derive(Clone, Debug)]
 pub(crate) enum Mistake {
-    /// Damages the tenant's catalog. `from` is the fraction of its objects that stay intact, starting with the oldest. Each later object is
-    /// damaged with the probability `chance`: truncated if `cuts` is set, and otherwise deleted.
+    /// Damages the objects of the tenant's catalog. The oldest objects stay intact, and `from` is their fraction of all objects. Each later
+    /// object is damaged with the probability `chance`. A damaged object is truncated if `cuts` is set, and deleted otherwise.
     LoseCatalog { tenant: &'static str, from: f64, chance: f64, cuts: bool },
     /// Sets the retention of all tenants to one millisecond for the given duration.
     ShortenRetention(Duration),

@@ -30,7 +30,7 @@ pub enum PlantedBug {
     Nothing,
     /// The log reports a segment as durable before it has been written.
     AcknowledgeBeforeDurable,
-    /// The commit of a flush does not record which part of the log it covers.
+    /// The catalog commit that adds a flushed block does not record which segments of the write-ahead log the block contains.
     CommitWithoutCovered,
     /// Queriers request all rows from ingesters, including those that are already in blocks.
     IgnoreWatermarks,
@@ -41,7 +41,8 @@ pub enum PlantedBug {
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
-    /// An ingester's commit omits the `OpenLogMark`, the catalog entry which says that its log holds unflushed rows of the tenant.
+    /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
+    /// the `OpenLogMark`.
     MissingMark,
 }
 

@@ -1,5 +1,5 @@
-//! Simulates a cluster that mixes the current release with release 0.1.1. In the old release, ingesters do not record in the catalog which
-//! tenants they hold rows of. Its queriers therefore query all ingesters, and its distributors spread every tenant over all ingesters.
+//! Simulates a cluster that mixes the current release with release 0.1.1. In the old release, the catalog does not record which ingesters
+//! hold rows of a tenant. Old queriers therefore query all ingesters, and old distributors spread every tenant over all ingesters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,8 +31,8 @@ impl Release {
         if is_old && !world.objects.lock().written.has_format_2 { Self::WithoutMarks } else { Self::Current }
     }
 
-    /// Returns the distributor's configuration. In a third of the runs, the push rate that one ingester should take from a tenant is very
-    /// low. The number of ingesters per tenant then grows and shrinks during the run.
+    /// Returns the distributor's configuration. The distributor spreads a tenant over more ingesters as its push rate rises. A third of the
+    /// runs set a very low rate per ingester, so that the number of ingesters per tenant grows and shrinks during the run.
     pub(crate) fn distributor_config(self, world: &World) -> DistributorConfig {
         let default = DistributorConfig::default();
         let tenant_rate_per_shard = match self {

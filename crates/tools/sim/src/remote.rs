@@ -20,8 +20,8 @@ use crate::world::{Event, ProcessId, World};
 
 /// The timeout of a call to another process.
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// How long a process waits until its view of the ring (the list of cluster members) is as new as the caller's. It then reports the version
-/// (the epoch) that it has. The real server waits in the same way.
+/// How long a called process waits for its list of cluster members to reach the version that the caller has. After that, it reports the
+/// version of its own list. The real server waits in the same way.
 const NOTE_WITHIN: Duration = Duration::from_secs(1);
 
 /// The simulated implementation of [`MemberConnector`], through which one process calls the others in place of gRPC. Cheap to clone.
@@ -46,7 +46,7 @@ impl MemberConnector for SimRemote {
         self.world.plant.wrap_ingester(Arc::new(ingester))
     }
 
-    /// Never called, because every simulated querier has its own store-gateway.
+    /// Never called, because each simulated querier reads blocks through a store-gateway in its own process.
     fn gateway(&self, _: &Member) -> Arc<dyn StoreGatewayApi> {
         unreachable!("no member of a simulation registers as a store-gateway")
     }
@@ -54,7 +54,7 @@ impl MemberConnector for SimRemote {
     async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
         let noted = move |service: PeerApis| async move {
             let Some((ring, clock)) = service.ring else {
-                return Err(StatusError::unavailable("the called process is still starting: try again"));
+                return Err(StatusError::unavailable("the simulated process that received this request is still starting: try again"));
             };
             tokio::select! {
                 biased;
@@ -70,7 +70,7 @@ impl MemberConnector for SimRemote {
         let view = |service: PeerApis| async move {
             let (ring, _) = service
                 .ring
-                .ok_or_else(|| StatusError::unavailable("the called process is still starting: try again"))?;
+                .ok_or_else(|| StatusError::unavailable("the simulated process that received this request is still starting: try again"))?;
             Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
@@ -122,8 +122,8 @@ impl SimRemote {
         }
         tokio::select! {
             biased;
-            outcome = outcome => outcome.unwrap_or_else(|_| Err(StatusError::unavailable(format!("{peer}: connection reset")))),
-            () = self.clock.sleep(TIMEOUT) => Err(StatusError::unavailable(format!("{peer}: no answer"))),
+            outcome = outcome => outcome.unwrap_or_else(|_| Err(StatusError::unavailable(format!("the simulated connection to the process {peer} was reset")))),
+            () = self.clock.sleep(TIMEOUT) => Err(StatusError::unavailable(format!("the simulated request to the process {peer} timed out"))),
         }
     }
 }
@@ -148,7 +148,7 @@ impl RemoteIngester {
         let handle = |service: PeerApis| async move {
             match service.ingester {
                 Some(ingester) => handle(ingester).await,
-                None => Err(StatusError::unavailable("the called process is still starting: try again")),
+                None => Err(StatusError::unavailable("the simulated process that received this request is still starting: try again")),
             }
         };
         self.remote.call(what, &self.to, &self.address, handle).await
@@ -171,7 +171,7 @@ impl IngesterQueryApi for RemoteIngester {
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
-            return Err(StatusError::unimplemented("the simulated older release does not support this call"));
+            return Err(StatusError::unimplemented("the simulated older release cannot answer queries in place of an unreachable ingester"));
         }
         let name = missing.to_owned();
         let call = self.call("query for another", |ingester| async move { ingester.query_for(&name, request).await });

@@ -49,7 +49,7 @@ pub struct CommitCounts {
     pub further_splits: u64,
     /// The number of commits in which a delete replaced a block.
     pub rewrites: u64,
-    /// The number of catalog repairs. It is counted by the marker object (the seal) that each repair writes first.
+    /// The number of catalog repairs. Each repair first writes a marker object, called a seal, and these objects are counted.
     pub repairs: u64,
 }
 

@@ -123,6 +123,7 @@ pub(crate) struct Delete {
     pub(crate) tenant: &'static str,
     /// The prefix of the service names to delete. An empty prefix selects all services.
     pub(crate) service: &'static str,
-    /// The delete's time range. It runs from the timestamp of the first to that of the last of these numbered profiles.
+    /// The time range to delete, given as the numbers of two pushed profiles. It runs from the timestamp of the first profile to that of
+    /// the second.
     pub(crate) frames: RangeInclusive<u32>,
 }

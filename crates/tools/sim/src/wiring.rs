@@ -211,7 +211,7 @@ impl ProcessContext {
         self.run_member(lifecycle, &cluster, None, stop).await
     }
 
-    /// Runs a compactor, which merges blocks and sweeps the bucket.
+    /// Runs a compactor, which merges blocks and deletes unused files from the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
         // members). It only reads the ring, to find the ingesters and the release of each member.
@@ -251,7 +251,7 @@ impl ProcessContext {
         Ok("stopped on request")
     }
 
-    /// Runs as a member of the ring until the process is asked to stop, or another process takes over its id.
+    /// Runs as a registered member of the cluster until the process is asked to stop, or until another process registers with the same id.
     async fn run_member(
         &self,
         lifecycle: ProcessLifecycle,

@@ -194,8 +194,8 @@ impl World {
 
     /// Sends a request from a process to the object store or etcd.
     ///
-    /// `work` runs after the delay `there`, even if the process has died. Its result reaches the process after the further delay `back`, or
-    /// never if `back` is `None`.
+    /// `there` is the delay until the request arrives. `work` then executes it, even if the process has died. `back` is the further delay
+    /// until the result reaches the process, or `None` if the response is lost.
     pub(crate) fn send_request<T: Send + 'static>(
         self: &Arc<Self>,
         process: ProcessId,

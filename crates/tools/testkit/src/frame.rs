@@ -37,13 +37,13 @@ struct Sample {
 }
 
 impl FrameBuilder {
-    /// Starts a profile of `service` whose label `__name__` is `name`. Its only sample type and its period type are `cpu:nanoseconds`, and
-    /// its id and time are zero.
-    pub fn new(service: &str, name: &str) -> Self {
+    /// Starts a profile of `service` whose label `__name__` is `profile_name`. Its only sample type and its period type are
+    /// `cpu:nanoseconds`, and its id and time are zero.
+    pub fn new(service: &str, profile_name: &str) -> Self {
         let own = |(a, b): (&str, &str)| (a.to_owned(), b.to_owned());
         Self {
             service: service.to_owned(),
-            name: name.to_owned(),
+            name: profile_name.to_owned(),
             id: ProfileId([0; 16]),
             time_ns: 0,
             duration_ns: 0,
@@ -89,8 +89,8 @@ impl FrameBuilder {
     }
 
     /// Sets the type, unit and value of the period. Pass empty strings for a profile without a period type.
-    pub fn period(mut self, kind: &str, unit: &str, period: i64) -> Self {
-        self.period_type = (kind.to_owned(), unit.to_owned());
+    pub fn period(mut self, period_type: &str, unit: &str, period: i64) -> Self {
+        self.period_type = (period_type.to_owned(), unit.to_owned());
         self.period = period;
         self
     }
@@ -110,13 +110,13 @@ impl FrameBuilder {
     }
 
     /// Like [`stack`](Self::stack), with a span id and a trace id.
-    pub fn stack_with_span(mut self, stack: &str, values: &[i64], span: u64, trace: [u8; 16]) -> Self {
+    pub fn stack_with_span(mut self, stack: &str, values: &[i64], span_id: u64, trace_id: [u8; 16]) -> Self {
         if self.groups.is_empty() {
             self.groups.push(GroupSpec::default());
         }
         let stack = stack.split(';').filter(|f| !f.is_empty()).rev().map(str::to_owned).collect();
         let group = self.groups.last_mut().expect("pushed above");
-        group.samples.push(Sample { stack, values: values.to_vec(), span, trace });
+        group.samples.push(Sample { stack, values: values.to_vec(), span: span_id, trace: trace_id });
         self
     }
 
@@ -134,11 +134,11 @@ impl FrameBuilder {
         self
     }
 
-    /// Builds the frame. Groups are sorted and merged by their labels, equal samples in a group are summed, and samples whose values are
-    /// all zero are dropped.
+    /// Builds the encoded profile (the frame). Groups of samples are sorted by their labels, and groups with equal labels are merged.
+    /// Within a group, equal samples are summed, and samples whose values are all zero are dropped.
     ///
     /// # Panics
-    /// If a sample does not have one value per column.
+    /// If a sample does not have one value per sample type.
     pub fn build(self) -> ProfileFrame {
         Assembler::default().assemble(self)
     }

@@ -1,7 +1,7 @@
-//! Support code for tests: builders for profiles and frames, a fake clock, golden files, seeds, real etcd and S3 servers, access to shared
-//! data and tools, and the reporting of skips.
+//! Support code for tests. It has builders for profiles, a fake clock, files with expected outputs, random seeds, and real etcd and S3
+//! servers. It also finds shared test data and external tools, and reports skipped tests.
 //!
-//! This crate is never part of the server, and does not depend on any role or storage crate.
+//! This crate is never part of the server, and does not depend on any crate for a server component or for storage.
 
 pub mod wire;
 pub mod profile;

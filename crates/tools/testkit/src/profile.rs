@@ -123,8 +123,8 @@ impl ProfileBuilder {
     }
 
     /// Sets the type, unit and value of the period.
-    pub fn period(mut self, kind: &str, unit: &str, period: i64) -> Self {
-        self.period_type = Some((self.string(kind), self.string(unit)));
+    pub fn period(mut self, period_type: &str, unit: &str, period: i64) -> Self {
+        self.period_type = Some((self.string(period_type), self.string(unit)));
         self.period = period;
         self
     }
@@ -142,8 +142,8 @@ impl ProfileBuilder {
     }
 
     /// Sets `default_sample_type` to the name of a sample type.
-    pub fn default_sample_type(mut self, kind: &str) -> Self {
-        self.default_sample_type = self.string(kind);
+    pub fn default_sample_type(mut self, sample_type: &str) -> Self {
+        self.default_sample_type = self.string(sample_type);
         self
     }
 
@@ -155,10 +155,10 @@ impl ProfileBuilder {
 
     /// Adds a mapping (a loaded binary). Locations that are added from now on belong to it. If this is never called, the profile gets one
     /// mapping that has no file name and is marked as symbolised.
-    pub fn mapping(mut self, file: &str, build_id: &str, start: u64, limit: u64, has_functions: bool) -> Self {
+    pub fn mapping(mut self, file: &str, build_id: &str, memory_start: u64, memory_limit: u64, has_functions: bool) -> Self {
         let file = self.string(file);
         let build_id = self.string(build_id);
-        self.push_mapping(file, build_id, start, limit, has_functions);
+        self.push_mapping(file, build_id, memory_start, memory_limit, has_functions);
         self
     }
 
@@ -168,9 +168,9 @@ impl ProfileBuilder {
     }
 
     /// Adds a sample with labels, for example `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
-    pub fn sample(mut self, stack: &str, values: &[i64], extras: impl FnOnce(&mut SampleLabelsBuilder)) -> Self {
+    pub fn sample(mut self, stack: &str, values: &[i64], add_labels: impl FnOnce(&mut SampleLabelsBuilder)) -> Self {
         let mut more = SampleLabelsBuilder::default();
-        extras(&mut more);
+        add_labels(&mut more);
         let frames: Vec<&str> = if stack.is_empty() { Vec::new() } else { stack.split(';').rev().collect() };
         let locations: Vec<u64> = frames.into_iter().map(|frame| self.location(frame)).collect();
         let mut message = wire::packed_varints_field(1, locations);

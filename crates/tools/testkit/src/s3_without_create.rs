@@ -19,19 +19,19 @@ pub struct S3ProxyWithoutConditionalCreate {
 }
 
 impl S3ProxyWithoutConditionalCreate {
-    /// Starts a proxy in front of `server`, which is given as `host:port`.
+    /// Starts a proxy in front of `server_address`, which is given as `host:port`.
     ///
     /// # Errors
     /// If no port can be bound.
-    pub fn start_in_front_of(server: &str) -> io::Result<Self> {
+    pub fn start_in_front_of(server_address: &str) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let endpoint = listener.local_addr()?.to_string();
-        let server = server.to_owned();
+        let server_address = server_address.to_owned();
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let server = server.clone();
+                let server_address = server_address.clone();
                 // Errors are ignored here, because the client notices the broken connection.
-                std::thread::spawn(move || drop(forward(client, &server)));
+                std::thread::spawn(move || drop(forward(client, &server_address)));
             }
         });
         Ok(Self { endpoint })

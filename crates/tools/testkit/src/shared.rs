@@ -34,7 +34,8 @@ pub fn shared_file(test_name: &str, path: &str) -> Option<Vec<u8>> {
 }
 
 fn default_shared_dir() -> PathBuf {
-    // Packages are at different depths, so search upwards for the workspace.
+    // Crates are nested at different depths in the repository. So search upwards from this crate's folder for the workspace root, which
+    // contains `Cargo.lock`.
     let package = package_dir();
     let root = package.ancestors().find(|dir| dir.join("Cargo.lock").is_file()).unwrap_or(&package);
     root.join("../shared")

@@ -8,7 +8,8 @@ use std::process::Command;
 
 use crate::skips::{SkipKind, skip};
 
-/// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the tool that the script uses to install it.
+/// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the installer that the script needs for it, such as
+/// `apt-get` or `go`.
 const INSTALLED_PROGRAMS: [(&str, &str); 9] = [
     ("curl", "apt-get"),
     ("dwz", "apt-get"),
@@ -36,17 +37,17 @@ pub fn find_python_with_module(test_name: &str, module: &str) -> Option<PathBuf>
     found
 }
 
-/// Finds the program `name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments `probe`.
-/// If it is not found, reports the test as skipped.
-pub fn find_program(test_name: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
-    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock_or_skip(test_name) {
+/// Finds the program `program_name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments
+/// `check_arguments`. If it is not found, reports the test as skipped.
+pub fn find_program(test_name: &str, program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name) && !has_real_clock_or_skip(test_name) {
         return None;
     }
-    let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(name));
-    let found = [tool, Some(name.into())].into_iter().flatten().find(|program| succeeds(program, probe));
+    let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(program_name));
+    let found = [tool, Some(program_name.into())].into_iter().flatten().find(|program| succeeds(program, check_arguments));
     if found.is_none() {
-        let reason = format!("{name} is not installed");
-        match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == name) {
+        let reason = format!("{program_name} is not installed");
+        match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == program_name) {
             Some((_, installer)) => skip_not_installed(test_name, installer, reason),
             None => skip(test_name, SkipKind::Machine, reason),
         }
@@ -84,11 +85,11 @@ pub fn has_real_clock_or_skip(test_name: &str) -> bool {
     is_real
 }
 
-/// Reports a test as skipped because a tool is missing that `make test` should install or build. `installer` is the program that `make
+/// Reports a test as skipped because it needs a tool that `make test` should have installed or built. `installer` is the program that `make
 /// test` uses for that, such as `npm`.
 ///
-/// If the installer is on `PATH`, the installation should have worked, so the kind is [`SkipKind::Tool`]. Otherwise it is
-/// [`SkipKind::Machine`].
+/// If the installer is on `PATH`, the installation should have worked, so the skip is reported as [`SkipKind::Tool`]. Otherwise it is
+/// reported as [`SkipKind::Machine`].
 pub fn skip_not_installed(test_name: &str, installer: &str, reason: impl Display) {
     if is_on_path(installer) {
         skip(test_name, SkipKind::Tool, reason);

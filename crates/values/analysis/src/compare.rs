@@ -55,15 +55,15 @@ pub use crate::percent::format_change;
 use crate::percent::{format_percent, sign};
 use crate::reading::{Measure, Note};
 
-/// A change that is not statistically significant is still listed, as uncertain, if it is large. It must reach `UNCERTAIN_OF_TOTAL` of the
-/// baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
+/// A large change of a function's cost is listed as uncertain even if it is not statistically significant. To count as large, it must reach
+/// two fractions: `UNCERTAIN_OF_TOTAL` of the baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
 const UNCERTAIN_OF_TOTAL: f64 = 0.02;
 const UNCERTAIN_OF_FUNCTION: f64 = 0.2;
 const UNCERTAIN_MAX: usize = 3;
-/// Some kinds of request can become more frequent relative to others. The result gets a note about that if at least this fraction of the
-/// cost shifted between the kinds.
+/// Minimum fraction of the cost that must shift between kinds of request before the result gets a note about it. Such a shift occurs when
+/// some kinds of request become more frequent relative to others.
 const MIX_NOTED: f64 = 0.02;
-/// Limits how much of a change between two sets of benchmark runs may be blamed on a faster or slower machine. The limit is this many
+/// Limits how much of the change between two sets of benchmark runs may be attributed to a faster or slower machine. The limit is given in
 /// standard errors of the change in total cost.
 const MACHINE_ERRORS: f64 = 3.0;
 
@@ -99,23 +99,24 @@ impl Default for CompareOptions {
     }
 }
 
-/// Compares the profiles before a change (the baseline, `sides[0]`) with those after it (the candidate, `sides[1]`).
+/// Compares the profiles before a change (the baseline, `baseline_and_candidate[0]`) with those after it (the candidate,
+/// `baseline_and_candidate[1]`).
 pub fn compare(
-    sides: [&ComparedProfileTotals; 2],
+    baseline_and_candidate: [&ComparedProfileTotals; 2],
     table: &ComparisonTable,
     setup: &ComparisonSetup,
     options: &CompareOptions,
 ) -> Comparison {
     let CompareOptions { by, confidence, limit, same_load, change_min, .. } = *options;
-    let mut found = Comparison { by, confidence, ..compare_totals(sides, setup, same_load) };
-    let data = DataShape::of(sides, table, &found);
+    let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, setup, same_load) };
+    let data = DataShape::of(baseline_and_candidate, table, &found);
     let subject = setup.cost.unwrap_or(MeasuredResource::Cpu);
     let contrast = (!data.is_state).then(|| prepare_contrast(table, &found, subject, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
-    let total_noise = same_load.then(|| measure_total(sides, table));
+    let total_noise = same_load.then(|| measure_total(baseline_and_candidate, table));
 
     let work = estimate_work(table, setup, &found, data, contrast.as_ref(), total_noise);
-    let noise = Noise::measure(sides, &work, total_noise, data.is_state);
+    let noise = Noise::measure(baseline_and_candidate, &work, total_noise, data.is_state);
     let comparisons = 1.0 + setup.other_comparisons as f64;
     let tests = [OWN, TOTAL].map(|by| noise.test_all(by, comparisons));
 
@@ -167,8 +168,8 @@ struct DataShape {
     is_testable: bool,
     /// Whether each process has exactly one profile that covers its whole run, as with benchmarks.
     are_runs: bool,
-    /// Whether the baseline's time slices can show which call paths rise and fall together. Such paths are taken to serve the same kind of
-    /// request.
+    /// Whether the baseline has enough points in time to show which call paths rise and fall together. Such paths are assumed to serve the
+    /// same kind of request.
     has_history: bool,
 }
 
@@ -197,12 +198,13 @@ fn estimate_work<'a>(
 ) -> Work<'a> {
     let kinds = match contrast {
         Some(contrast) if data.has_history => &contrast.kinds[..],
-        // Without time slices to learn from, the first kind of request covers all call paths. Skip it, because `Work` estimates the whole
-        // workload anyway.
+        // Without a history of the baseline over time, the first entry of `kinds` covers all call paths instead of one kind of request.
+        // Skip that entry, because `Work` estimates the change of the whole workload anyway.
         Some(contrast) => contrast.kinds.get(1..).unwrap_or_default(),
         None => &[],
     };
-    // The change in traffic is estimated from unchanged code. So find the largest regression first, and leave it out of that estimate.
+    // The change in the number of requests is estimated from the cost of code that did not change. So find the largest regression first,
+    // and leave its call paths out of that estimate.
     let searched = contrast.filter(|_| data.is_testable);
     let leads = searched.filter(|_| setup.cost.is_some()).and_then(|contrast| contrast.find_leads().ok());
     let lead_paths = leads.iter().flatten().next().map_or(&[][..], |lead| &lead.measured.function.paths);
@@ -211,8 +213,8 @@ fn estimate_work<'a>(
         kinds,
         regression: searched.map(|_| lead_paths),
         unchanged: ratio_of_samples / total_ratio(found),
-        // The variation between benchmark runs shows how much faster or slower the machine can be by chance. Without such runs, no
-        // difference in speed is allowed for.
+        // The variation between benchmark runs shows how much faster or slower the machine can be by chance. If the profiles are not
+        // benchmark runs, assume that the machine's speed did not change.
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
@@ -221,8 +223,8 @@ fn estimate_work<'a>(
     work
 }
 
-/// Tests whether the total cost changed significantly, and sets `total_changed` and `ceiling` in `found`. This is valid only if the
-/// baseline and the candidate had the same load.
+/// Tests whether the total cost changed significantly. The result goes to `found.total_changed`, and the upper bound of the growth to
+/// `found.ceiling`. The test is valid only if the baseline and the candidate had the same load.
 fn test_total(noise: Variance, comparisons: f64, found: &mut Comparison) {
     let ratio = total_ratio(found);
     let result = TestResult::from_t_test([1.0, ratio], (noise.value * ratio).sqrt(), noise.freedom);
@@ -238,8 +240,8 @@ fn add_up_changes(tests: &[FunctionTests; 2], found: &Comparison) -> f64 {
     // Sum the self costs only. Total costs include callees, so their sum would count the same samples several times.
     let mut growth: f64 = changes(OWN).filter(|change| *change > 0.0).sum();
     let mut saving: f64 = changes(OWN).filter(|change| *change < 0.0).sum();
-    // A regression can be spread over many callees, each with a change that is too small to detect. The sum above then misses it, so use at
-    // least the growth of the reported regression.
+    // A regression can be spread over many callees, each with a change that is too small to detect. The sum of significant changes then
+    // misses it. So if a regression is reported, the result must be at least as large as its growth.
     growth = growth.max(found.release.as_ref().map_or(0.0, |release| release.growth));
     if found.by == FunctionValue::Total {
         growth = changes(TOTAL).fold(growth, f64::max);
@@ -297,7 +299,8 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
 struct RowWriter<'a> {
     work: &'a Work<'a>,
     options: &'a CompareOptions,
-    /// The baseline's total cost in `unit`, or the candidate's if the baseline has no cost. Multiplying a fraction by it gives an amount.
+    /// The baseline's total cost in `unit`, or the candidate's if the baseline has no cost. It converts a change that is given as a
+    /// fraction of the total into an absolute amount.
     whole: f64,
     unit: String,
 }
@@ -351,8 +354,8 @@ impl RowWriter<'_> {
         let [baseline, candidate] = self.shares(test.estimate, self.options.by);
         let [low, high] = test.result.interval(self.options.confidence);
         let change = candidate - baseline;
-        // The test gives an interval for the change in cost, but the row shows the change in share of the total. Scale the interval by the
-        // ratio of share to cost.
+        // The statistical test gives a confidence interval for the change in the function's cost. This entry shows the change in its share
+        // of the total instead. So scale the interval by the function's share divided by its cost.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (test.estimate.before + test.estimate.after);
         Change {
             function: self.work.name(test.estimate),

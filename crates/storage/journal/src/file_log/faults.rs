@@ -24,8 +24,8 @@ impl FileFaults {
     }
 
     /// Sets whether writes fail because the disk is full.
-    pub fn set_full(&self, full: bool) {
-        self.plan.lock().full = full;
+    pub fn set_full(&self, is_full: bool) {
+        self.plan.lock().full = is_full;
     }
 
     pub(super) fn before_sync(&self) -> io::Result<()> {

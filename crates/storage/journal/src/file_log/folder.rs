@@ -24,7 +24,7 @@ pub(super) fn create_durable(path: &Path) -> Result<(), JournalError> {
     match fs::create_dir(path) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("create the folder", path, error)),
+        Err(error) => return Err(JournalError::io("cannot create the folder", path, error)),
     }
     sync_folder(parent)
 }
@@ -32,7 +32,7 @@ pub(super) fn create_durable(path: &Path) -> Result<(), JournalError> {
 /// Makes the entries of a folder durable.
 pub(super) fn sync_folder(path: &Path) -> Result<(), JournalError> {
     let sync = || File::open(path)?.sync_all();
-    sync().map_err(|error| JournalError::io("sync the folder", path, error))
+    sync().map_err(|error| JournalError::io("cannot sync the folder", path, error))
 }
 
 /// Returns the sorted names of the subfolders. A missing folder counts as empty.
@@ -53,7 +53,7 @@ pub(super) fn file_name(first: u64) -> String {
 }
 
 fn entries(path: &Path, keep: impl Fn(&fs::DirEntry) -> bool) -> Result<Vec<String>, JournalError> {
-    let failed = |error| JournalError::io("list", path, error);
+    let failed = |error| JournalError::io("cannot list", path, error);
     let listing = match fs::read_dir(path) {
         Ok(listing) => listing,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -81,7 +81,7 @@ pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<
     match fs::hard_link(file, &kept) {
         Ok(()) => sync_folder(&folder)?,
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("preserve the damaged file", file, error)),
+        Err(error) => return Err(JournalError::io("cannot preserve the damaged file", file, error)),
     }
     Ok(kept)
 }

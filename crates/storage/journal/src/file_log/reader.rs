@@ -1,4 +1,5 @@
-//! Reads and deletes the write-ahead logs that earlier runs left on a disk. It also seals them, by appending an end marker.
+//! Reads and deletes the write-ahead logs that earlier runs of an ingester left on a disk. It also seals such a log, that is, appends a
+//! marker after which no segment can follow.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -119,12 +120,12 @@ impl OldLog for OldFileLog {
         let folder = self.shared.epoch_folder(&self.id);
         blocking(move || {
             for (_, path) in folder::files(&folder)? {
-                fs::remove_file(&path).map_err(|error| JournalError::io("delete", &path, error))?;
+                fs::remove_file(&path).map_err(|error| JournalError::io("cannot delete", &path, error))?;
             }
             match fs::remove_dir(&folder) {
                 Ok(()) => {}
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(true),
-                Err(error) => return Err(JournalError::io("delete", &folder, error)),
+                Err(error) => return Err(JournalError::io("cannot delete", &folder, error)),
             }
             folder::sync_folder(folder.parent().unwrap_or(&folder))?;
             Ok(true)
@@ -146,7 +147,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
             if !files.is_empty() && is_torn(&bytes) {
                 tracing::info!(log = %id.name(), file = %path.display(), "deleting a file of the write-ahead log that contains only an incomplete write");
             }
-            fs::remove_file(&path).map_err(|error| JournalError::io("delete", &path, error))?;
+            fs::remove_file(&path).map_err(|error| JournalError::io("cannot delete", &path, error))?;
             folder::sync_folder(&folder)?;
             newest = false;
             continue;
@@ -160,7 +161,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
             // The disk is too full for the log's end marker. No other process writes to this folder, so the marker can wait for the next
             // start. The log can be read meanwhile.
             Err(error @ JournalError::OutOfSpace { .. }) => {
-                tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "the disk is full, so the end marker of an old write-ahead log is not written until the next start");
+                tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "cannot write the end marker of an old write-ahead log, because the disk is full; the log can still be read, and the next start tries again");
                 Ok(seq)
             }
             Err(error) => Err(error),
@@ -195,10 +196,10 @@ fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, new
     shared.metrics.damaged_records.inc();
     // Make a copy first: a hard link would be truncated together with this file.
     let kept = path.with_extension("damaged");
-    fs::copy(path, &kept).map_err(|error| JournalError::io("preserve the damaged file", path, error))?;
+    fs::copy(path, &kept).map_err(|error| JournalError::io("cannot preserve the damaged file", path, error))?;
     let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
-    fs::remove_file(&kept).map_err(|error| JournalError::io("preserve the damaged file", path, error))?;
-    tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "the end of a finished file of the write-ahead log is damaged; a copy of the file was kept");
+    fs::remove_file(&kept).map_err(|error| JournalError::io("cannot preserve the damaged file", path, error))?;
+    tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "a completely written file of the write-ahead log is damaged at its end, so acknowledged pushes may be lost; a copy of the file was kept");
     Ok(())
 }
 
@@ -215,11 +216,11 @@ fn end_file(path: &Path, end: u64, tombstone: &[u8]) -> Result<(), JournalError>
         file.write_all_at(tombstone, end).inspect_err(|_| drop(file.set_len(end)))?;
         file.sync_all()
     };
-    write().map_err(|error| JournalError::io("seal", path, error))
+    write().map_err(|error| JournalError::io("cannot write the end marker to", path, error))
 }
 
 fn read(path: &Path) -> Result<Bytes, JournalError> {
-    fs::read(path).map(Bytes::from).map_err(|error| JournalError::io("read", path, error))
+    fs::read(path).map(Bytes::from).map_err(|error| JournalError::io("cannot read", path, error))
 }
 
 /// Streams the segments of one write-ahead log, with one file in memory at a time.

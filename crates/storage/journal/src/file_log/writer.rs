@@ -19,8 +19,8 @@ use crate::{JournalError, Segment};
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
 /// Size of the first preallocation.
 const ALLOCATE_FIRST_BYTES: u64 = 256 << 10;
-/// When all segments in the open file have been flushed to blocks, a new file is started so that the old one can be deleted. This happens
-/// only from this file size on, because a new file costs two syncs.
+/// Minimum size from which a fully flushed log file is replaced by a new file, so that the old one can be deleted. Smaller files stay in
+/// use, because starting a new file costs two syncs.
 const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
 /// A request from the `FileLog` handle to the writer thread.
@@ -144,7 +144,8 @@ impl Writer {
         }
     }
 
-    /// Makes the written segment durable. Only then does `end` move past it.
+    /// Syncs the open file, to make the segment that was just written durable. Only after that does the file's write offset advance past
+    /// the segment.
     fn sync(&mut self, written: u64) -> Result<(), SegmentPutError> {
         let open = self.file.as_mut().expect("written to");
         let clock = &self.shared.clock;
@@ -177,7 +178,7 @@ impl Writer {
         self.put(seq, &tombstone)?;
         if let Some(open) = &self.file {
             let cut = open.file.set_len(open.end).and_then(|()| open.file.sync_all());
-            cut.map_err(|error| JournalError::io("close", &open.path, error))?;
+            cut.map_err(|error| JournalError::io("cannot close", &open.path, error))?;
         }
         Ok(())
     }
@@ -198,7 +199,7 @@ impl Writer {
             match fs::remove_file(&path) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(JournalError::io("delete", &path, error)),
+                Err(error) => return Err(JournalError::io("cannot delete", &path, error)),
             }
             self.first_seqs.pop_front();
             deleted = true;
@@ -221,7 +222,7 @@ impl Writer {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 JournalError::OutOfSpace { log: self.id.name() }
             }
-            _ => JournalError::io("write", path, error),
+            _ => JournalError::io("cannot write", path, error),
         }
     }
 }

@@ -26,7 +26,8 @@ const FLUSH_BYTES_MAX: usize = 64 << 20;
 pub(super) struct Group {
     pub(super) packed: PackedBody,
     pub(super) waiting: Vec<PendingPush>,
-    /// The permit to write to the log. It is released when this group's write has finished, so that the next group of pushes can be sent.
+    /// The permit to write a segment, of which there is only one. It is released when this group of pushes has been written, so that the
+    /// next group can follow.
     pub(super) turn: OwnedSemaphorePermit,
 }
 
@@ -60,7 +61,8 @@ pub(super) async fn run(
         let mut ready = std::pin::pin!(ready);
         let mut turn = gather(&mut fair_queue, &mut queue, flush_bytes, ready.as_mut()).await;
         let (waiting, packed) = pack(&mut packer, &shared.ingester, fair_queue.take(flush_bytes)).await;
-        // The group filled up and was encoded early. It must still wait for the previous write.
+        // Without a permit to write, the group of pushes reached its size limit and was encoded early. It must still wait for the previous
+        // write to finish.
         if turn.is_none() {
             turn = ready.await;
         }
@@ -78,7 +80,7 @@ fn enqueue(fair_queue: &mut FairQueue<PendingPush>, waiting: PendingPush) {
     fair_queue.push(&tenant, bytes, waiting);
 }
 
-/// Waits for the next push. After a stop, returns only pushes that were accepted before it.
+/// Waits for the next push. Once `stop` is cancelled, it returns the pushes that are already queued, and then `None`.
 async fn next(queue: &mut mpsc::Receiver<PendingPush>, stop: &CancellationToken) -> Option<PendingPush> {
     tokio::select! {
         biased;
@@ -97,8 +99,8 @@ async fn turn(turns: &Arc<Semaphore>, clock: &SharedClock, not_before: Duration)
     Arc::clone(turns).acquire_owned().await.ok()
 }
 
-/// Queues arriving pushes until the next segment may be written, and returns the permit to write it. Returns `None` earlier if the waiting
-/// pushes reach `flush_bytes`.
+/// Moves arriving pushes into `fair_queue` until the next segment may be written, and returns the permit to write it. If the queued pushes
+/// reach `flush_bytes` first, it returns `None` at that point.
 async fn gather(
     fair_queue: &mut FairQueue<PendingPush>,
     queue: &mut mpsc::Receiver<PendingPush>,
@@ -107,8 +109,8 @@ async fn gather(
 ) -> Option<OwnedSemaphorePermit> {
     let mut open = true;
     loop {
-        // Take all pushes from the channel, even if there are already enough for one segment. The queue that is fair among tenants then
-        // decides which go first, instead of the order of arrival.
+        // Move all pushes from the channel to the fair queue, even if there are already enough for one segment. The fair queue can then
+        // choose among all tenants, instead of serving the pushes in order of arrival.
         while let Ok(next) = queue.try_recv() {
             enqueue(fair_queue, next);
         }
@@ -128,8 +130,8 @@ async fn gather(
 
 async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
     let bytes: usize = waiting.iter().map(|waiting| waiting.entry.encoded_bytes()).sum();
-    // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are dropped, because
-    // their only purpose is to force a segment to be written.
+    // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are left out of the
+    // segment, because callers send them only to force a write.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
     if bytes <= PACK_INLINE_BYTES {

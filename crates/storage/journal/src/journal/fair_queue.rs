@@ -14,10 +14,11 @@ use flamelake_model::TenantId;
 #[derive(Debug)]
 pub(super) struct FairQueue<T> {
     queues: HashMap<TenantId, TenantQueue<T>>,
-    /// The tenants with waiting pushes, in the order in which they are served. The number is the tenant's counter of served bytes (its
-    /// virtual start time).
+    /// The tenants with waiting pushes, in the order in which they are served. Each is paired with its counter of served bytes, and the
+    /// lowest counter goes first.
     order: BTreeSet<(u64, TenantId)>,
-    /// The virtual time of the fair queue. It is the byte counter that the tenant of the last served push had before that push.
+    /// The counter of served bytes that the most recently served tenant had just before it was served. An idle tenant that returns starts
+    /// at no less than this value. Fair queueing calls it the virtual time.
     now: u64,
     bytes: usize,
 }
@@ -26,7 +27,8 @@ pub(super) struct FairQueue<T> {
 struct TenantQueue<T> {
     /// Each push with its size in bytes.
     waiting: VecDeque<(T, usize)>,
-    /// The tenant's counter of served bytes, which is the virtual start time of its next push. The tenant with the lowest value goes first.
+    /// Counts the bytes of this tenant's pushes that were served. The tenant with the lowest counter is served next. Fair queueing calls it
+    /// the virtual start time.
     start: u64,
 }
 

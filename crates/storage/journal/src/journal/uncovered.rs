@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The sizes of consecutive segments are added into one list item, up to this total. This keeps the list of unflushed segments short.
+/// The list of unflushed log data combines consecutive segments into one item, to keep the list short. This is the maximum total size of
+/// the segments in one item.
 const STEP_BYTES_MAX: u64 = 1 << 20;
-/// A log that has reached its size limit is tracked in at least this number of list items. Its oldest part can then be flushed separately.
+/// Minimum number of items into which the list of unflushed log data divides a full log (`log.bytes-max`). With that many items, the oldest
+/// part of the log can be flushed separately.
 const STEPS_MIN: u64 = 64;
 
 #[derive(Debug)]

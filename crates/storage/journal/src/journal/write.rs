@@ -117,8 +117,8 @@ impl Writer {
         }
     }
 
-    /// Begins a new log after a failed write, if the log is on a disk. For a log in a bucket it fails, because the ingester must first
-    /// register again with the cluster.
+    /// Begins a new write-ahead log after a failed write, if the log is on a disk. If the log is in a bucket, this returns `error`, because
+    /// the ingester must first register again with the cluster.
     async fn restart_epoch(&mut self, error: JournalError, tried_at: Option<Duration>) -> Result<(), JournalError> {
         let Shared { store, ingester, .. } = &*self.shared;
         let now = store.clock().monotonic();
@@ -150,7 +150,8 @@ impl Writer {
     }
 }
 
-/// Creates a new log whose id (the epoch) sorts after all older ones of the ingester, and writes its empty first segment.
+/// Creates a new write-ahead log, and writes its empty first segment. The id of the new log sorts after those of all older logs of the
+/// ingester.
 pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Result<OpenEpoch, JournalError> {
     let newest = store.epochs(ingester).await?.pop();
     let id = LogId { ingester: ingester.to_owned(), epoch: next_epoch(store.clock(), newest) };
@@ -168,8 +169,8 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
     }
 }
 
-/// Generates the id of a new log (the epoch) from the current time. It sorts after `newest` even if the clock was set back, because logs
-/// are replayed in the order of their ids.
+/// Generates the id of a new write-ahead log from the current time. Logs are replayed in the order of their ids. So the id sorts after
+/// `newest`, the id of the previous log, even if the clock was set back.
 fn next_epoch(clock: &SharedClock, newest: Option<Ulid>) -> Ulid {
     let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
     let ms = newest.map_or(now_ms, |newest| now_ms.max(newest.timestamp_ms() + 1));

@@ -10,11 +10,11 @@ const REQUESTS_MIN: usize = 2;
 const REQUESTS_MAX: usize = 128;
 /// Minimum number of segments per concurrent request. Opening a connection for fewer segments is not worth its cost.
 const SEGMENTS_PER_CONNECTION: usize = 8;
-/// A wait for a segment that lasts at least this time can count as a stall, which reduces the number of concurrent requests. The bucket
-/// client retries requests itself, so a timeout is visible here only as a long wait.
+/// Minimum wait for a segment that counts as a sign of an overloaded store (a stall). After a stall, fewer requests are sent concurrently.
+/// Timeouts cannot serve as that sign, because the bucket client retries them itself and they appear here only as long waits.
 const STALL: Duration = Duration::from_secs(1);
-/// A wait counts as a stall only if it is also `STALL_FACTOR` times as long as the fastest request. A store that is
-/// always slow needs more concurrent requests, not fewer.
+/// A wait for a segment counts as a sign of overload (a stall) only if it is also this many times as long as the fastest request. A store
+/// that is always slow needs more concurrent requests, not fewer.
 const STALL_FACTOR: u32 = 4;
 
 /// Controls how many segments are fetched concurrently. The number doubles with each round trip, and is halved whenever the reader has to
@@ -47,8 +47,8 @@ impl FetchWindow {
         self.fastest = self.fastest.min(took);
         if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
             self.size = (self.size / 2).max(REQUESTS_MIN);
-            // Do not increase the concurrency again for as long as this wait lasted. If reducing it was unnecessary, that costs less time
-            // than the wait itself did.
+            // Keep the reduced concurrency for as long as this wait lasted. If the reduction was unnecessary, it then wastes less time than
+            // the wait itself did.
             self.held_until = now + waited;
         } else if now >= self.held_until {
             self.size = (self.size + 1).min(self.size_max);

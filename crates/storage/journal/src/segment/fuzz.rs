@@ -1,5 +1,5 @@
-//! Fuzzes the segment decoder: with plain mutations, as disk corruption causes them, and with recomputed checksums, which reach the code
-//! behind the checks.
+//! Fuzzes the segment decoder with two kinds of input. Plain mutations imitate disk corruption. Mutations with recomputed checksums pass
+//! the checksum tests, and so reach the code that parses the content.
 
 use flamelake_testkit::fuzz;
 

@@ -26,22 +26,24 @@ use crate::{Bucket, PutOutcome, StorageError};
 pub(crate) const FOLDER: &str = "arbiter/";
 /// The pauses between checks for an object that another writer has won the right to create.
 const POLL_PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
-/// Maximum number of attempts to claim a key at the arbiter (the service that decides between writers). Another attempt is needed only if
-/// the object was deleted meanwhile.
+/// Maximum number of times that one put-if-absent asks the arbiter for the right to create its key. The arbiter is the service that decides
+/// between concurrent writers. A further attempt is needed only if the object was deleted meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Decides which of several writers may create an object, for stores without conditional creates. A *name* is the key
-/// to create, and its *holder* is the key of the winner's staged object.
+/// Decides which of several writers may create an object, for stores without conditional creates.
+///
+/// Each writer first stores its bytes in a temporary object. In the methods, `name` is the key to create, and `holder` is the key of a
+/// writer's temporary object.
 #[async_trait]
 pub trait CreateArbiter: fmt::Debug + Send + Sync {
-    /// Assigns the key `name` to the staged object `holder`, unless it is already assigned. Returns the staged object that has the key now.
-    /// After an error, the assignment may or may not have been made.
+    /// Grants the right to create the key `name` to the writer whose temporary object is `holder`, unless another writer has that right
+    /// already. Returns the key of the winner's temporary object. After an error, the right may or may not have been granted.
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError>;
 
-    /// Removes the assignment of the key `name`, if it is assigned to the staged object `holder`.
+    /// Withdraws the right to create the key `name`, if it belongs to the writer whose temporary object is `holder`.
     async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError>;
 
-    /// Lists every assigned key, with the key of the staged object that has won it.
+    /// Lists every key that a writer currently has the right to create. Each is paired with the key of that writer's temporary object.
     async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError>;
 }
 
@@ -73,16 +75,16 @@ impl Bucket {
             match outcome {
                 Some(PutOutcome::Created) if holder == own => return Ok(PutOutcome::Created),
                 Some(_) => return Ok(PutOutcome::AlreadyExists),
-                // The arbiter still assigns this key to an earlier put, which finished and whose object has since been deleted. Remove that
-                // assignment, and try again.
+                // The arbiter still reserves this key for an earlier writer. That writer has finished, and its object has since been
+                // deleted. Remove the reservation, and try again.
                 None => arbiter.release(key, &holder).await.map_err(|source| undecided(key, source))?,
             }
         }
         Err(undecided(key, "other writers kept creating and deleting the object".into()))
     }
 
-    /// Waits until the writer that has won the right to create `key` has created the object. If this process created it on the winner's
-    /// behalf, the winner would find it present and wrongly conclude that it had lost.
+    /// Waits for the object `key` to appear, after another writer has won the right to create it. This process could create the object from
+    /// the winner's bytes. But the winner would then find it present, and wrongly conclude that it had lost.
     ///
     /// Returns false if the object does not appear, for example because the winner has crashed.
     async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
@@ -104,8 +106,8 @@ impl Bucket {
         match self.copy(holder, key).await {
             Ok(()) => Ok(Some(PutOutcome::Created)),
             Err(StorageError::NotFound { .. }) => Ok(None),
-            // Do not return `OutOfSpace`, which promises callers that nothing was written. The arbiter has already assigned the key, so
-            // another writer may still complete the put.
+            // Do not return `OutOfSpace`, which promises callers that nothing was written. The arbiter has already chosen the bytes for
+            // this key, so another writer may still create the object from them.
             Err(StorageError::OutOfSpace { key }) => {
                 Err(StorageError::Other { operation: "copy", key, source: "no space left".into() })
             }
@@ -113,8 +115,8 @@ impl Bucket {
         }
     }
 
-    /// Cleans up once the object `key` exists: removes the key's assignment from the arbiter, and deletes the temporary object `holder`. If
-    /// this fails, [`clean_up_unfinished_creates`](Self::clean_up_unfinished_creates) does it later.
+    /// Cleans up once the object `key` exists. It tells the arbiter to forget which writer won the key, and deletes that writer's temporary
+    /// object `holder`. If this fails, [`clean_up_unfinished_creates`](Self::clean_up_unfinished_creates) does it later.
     async fn release_and_clean_up(&self, arbiter: &dyn CreateArbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
@@ -140,11 +142,13 @@ impl Bucket {
         }
     }
 
-    /// Cleans up the put-if-absent calls that crashed processes left unfinished. It removes the arbiter's assignments of keys whose objects
-    /// exist, and deletes temporary (staged) objects older than `grace`. Returns these two counts. Does nothing if the bucket has no
-    /// arbiter.
+    /// Cleans up the put-if-absent calls that crashed processes left unfinished. It does nothing unless an external service, the arbiter,
+    /// decides between concurrent writers.
+    ///
+    /// It releases the keys that the arbiter still reserves although their objects exist. It also deletes the writers' temporary objects
+    /// that are older than `staged_object_min_age`. Returns the number of released keys and the number of deleted objects.
     #[boxed]
-    pub async fn clean_up_unfinished_creates(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
+    pub async fn clean_up_unfinished_creates(&self, staged_object_min_age: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let mut names = 0;
@@ -155,7 +159,7 @@ impl Bucket {
                 names += 1;
             }
         }
-        let before_ms = self.now_ms().saturating_sub(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
+        let before_ms = self.now_ms().saturating_sub(i64::try_from(staged_object_min_age.as_millis()).unwrap_or(i64::MAX));
         for entry in self.list(FOLDER).await? {
             if entry.last_modified_ms < before_ms {
                 self.delete_staged(&entry.key).await;

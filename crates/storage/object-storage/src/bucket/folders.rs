@@ -14,7 +14,8 @@ use crate::error::StorageError;
 use crate::retry::with_timeout;
 
 impl Bucket {
-    /// Finds out whether the store keeps empty folders. `keys` have just been deleted, and were the only objects in `parent/name`.
+    /// Finds out whether the store keeps empty folders, by checking whether the folder `name` is still listed in `parent`. The caller must
+    /// have just deleted `keys`, which were the only objects in that folder.
     pub(crate) async fn detect_folders(&self, parent: &str, name: &str, keys: &[String]) -> Result<(), StorageError> {
         let Some(has_folders) = &self.inner.has_folders else { return Ok(()) };
         if self.list_folders(parent).await?.iter().any(|listed| listed == name) {

@@ -17,9 +17,9 @@ use super::{Plan, StorageFault, StorageFaults, StorageOperation, When};
 
 impl StorageFaults {
     /// Parses a schedule. `seed` makes the `chance` rules reproducible.
-    pub fn parse(text: &str, seed: u64) -> Result<Self, String> {
+    pub fn parse(fault_rules: &str, seed: u64) -> Result<Self, String> {
         let faults = Self::with_seed(seed);
-        for rule in text.split(';').map(str::trim).filter(|rule| !rule.is_empty()) {
+        for rule in fault_rules.split(';').map(str::trim).filter(|rule| !rule.is_empty()) {
             let plan = parse_rule(rule).map_err(|what| format!("{rule:?}: {what}"))?;
             faults.add(plan);
         }

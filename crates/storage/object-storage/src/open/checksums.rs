@@ -44,8 +44,8 @@ struct Inner {
     build: Box<BuildClient>,
     /// The client without checksums. It is built on first use, because most stores accept all checksums.
     plain: OnceCell<Client>,
-    /// These two flags record that puts, or deletes, must be sent without a checksum. Each is set once the store has rejected such a
-    /// request with a checksum, and accepted it without one.
+    /// `plain_puts` records that puts must be sent without a checksum, and `plain_deletes` does the same for deletes. Each is set once the
+    /// store has rejected such a request with a checksum, and accepted it without one.
     plain_puts: OnceLock<()>,
     plain_deletes: OnceLock<()>,
     accepts_parts: OnceCell<bool>,
@@ -107,8 +107,8 @@ impl ChecksumStore {
     }
 }
 
-/// Whether an error may mean that the store rejects checksums. Status 501 counts even if it does not name the header.
-/// If it has another cause, the request fails without the checksum too.
+/// Whether an error may mean that the store rejects checksums. Status 501 (not implemented) counts even if the response does not mention
+/// the checksum header. A wrong guess is harmless, because the request then fails without the checksum too.
 fn is_refusal(error: &Error) -> bool {
     let cause = RootCause::from_error(error);
     cause.refuses_checksum() || cause.status() == Some(501)

@@ -54,7 +54,7 @@ struct TokenSource {
     headers: BTreeMap<String, String>,
     #[serde(default)]
     format: TokenFormat,
-    /// This field is set for AWS credentials, which are not supported because their `url` does not return a token.
+    /// This field is set if the token would come from AWS. Such credentials are not supported, because their `url` does not return a token.
     environment_id: Option<String>,
 }
 

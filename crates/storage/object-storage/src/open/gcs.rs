@@ -24,8 +24,8 @@ pub(super) fn open(
     let mut builder = builder(config, timeout, &environment)?;
     let credentials = read_credentials(&builder, &environment).unwrap_or_default();
     if let Some(federation) = Federation::from_credentials(&credentials, client_options(timeout), clock)? {
-        // The builder would try to parse these `external_account` credentials as a service account key, and fail. It has no method to unset
-        // that key, so start with a new builder.
+        // The client's builder would try to parse these `external_account` credentials as a service account key, and fail. A builder has no
+        // method to remove a key, so create a new builder without the credentials.
         let base_url = builder.get_config_value(&GoogleConfigKey::BaseUrl);
         let config =
             GcsConfig { service_account: Secret::default(), endpoint: base_url.unwrap_or_default(), ..config.clone() };

@@ -25,7 +25,8 @@ const SERIES_BYTES: usize = 320;
 /// Estimated memory per point. Vectors grow by doubling, so this is twice the size of a point.
 const POINT_BYTES: usize = 48;
 
-/// Collects the points of all partitions that have been read, by group and function.
+/// Collects the time series points of all partitions that have been read so far. It keeps one series per function and combination of
+/// `group_by` label values.
 pub(super) struct FunctionSeriesBuilder {
     grid: TimeGrid,
     groups: HashMap<Vec<Option<String>>, u32>,
@@ -65,7 +66,7 @@ impl FunctionSeriesBuilder {
         self.name_bytes + self.points.len() * (SERIES_BYTES + name_mean) + self.count * POINT_BYTES
     }
 
-    /// Returns the index of the group with these label values, and adds the group if it is new.
+    /// Returns the index of this combination of `group_by` label values, and assigns a new index if the combination is new.
     pub(super) fn intern_group(&mut self, values: Vec<Option<String>>) -> u32 {
         let next = self.groups.len() as u32;
         let group = *self.groups.entry(values).or_insert(next);
@@ -81,7 +82,7 @@ impl FunctionSeriesBuilder {
         self.function_of_name.resize(symbols.name_count() as usize, UNKNOWN);
     }
 
-    /// Records the sum over all functions for one time bucket of one group.
+    /// Records the sum over all functions, for one time bucket and one combination of `group_by` label values.
     pub(super) fn add_total(&mut self, Cell { bucket, group }: Cell, total: i64) {
         if total != 0 {
             self.totals[group as usize].push((bucket, total));
@@ -89,8 +90,8 @@ impl FunctionSeriesBuilder {
         }
     }
 
-    /// Records the self and total values that `fold` has just computed for one time bucket of one group of series. Functions that the query
-    /// does not select are skipped.
+    /// Records the self and total value of each selected function, as the calculator `fold` has just computed them. The values belong to
+    /// one time bucket and one combination of `group_by` label values.
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,
@@ -108,7 +109,7 @@ impl FunctionSeriesBuilder {
         }
     }
 
-    /// Records the self and total value of every function in `table` for one time bucket of one group.
+    /// Records the self and total value of every function in `table`, for one time bucket and one combination of `group_by` label values.
     pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &FunctionSums) {
         for (name, [own, total]) in table.iter() {
             let function = self.functions.get(name).copied().unwrap_or_else(|| self.add_function(name));

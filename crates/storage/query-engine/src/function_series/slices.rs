@@ -18,8 +18,8 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 
-/// Maximum number of samples that are read together for several time buckets or groups, so that their sums take at most 64 MiB. Tests use a
-/// tiny limit, so that even small inputs are read in several parts.
+/// Maximum number of samples in one batch that spans several time buckets or groups of series. It keeps the sums of a batch within 64 MiB.
+/// Tests use a tiny limit, so that even small inputs are read in several batches.
 const SLICE_SAMPLES_MAX: u64 = if cfg!(test) { 8 } else { 512 * 1024 };
 
 /// One time bucket of one group of series, which have the same `group_by` label values.
@@ -29,16 +29,16 @@ pub(super) struct Cell {
     pub(super) group: u32,
 }
 
-/// A batch of samples that are read together. It consists of cells (one time bucket of one group of series each) that are consecutive in
-/// time.
+/// A batch of samples that are read together. It consists of cells that are consecutive in time. A cell is one time bucket of one group of
+/// series.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Slice {
-    /// The cells, sorted by time bucket and then by group. The list is never empty.
+    /// The pairs of time bucket and series group that this batch covers, sorted by time bucket and then by group. The list is never empty.
     pub(super) cells: Vec<Cell>,
 }
 
 impl Slice {
-    /// Returns the index of a cell in the slice.
+    /// Returns the position in this batch of `cell`, which is a pair of time bucket and series group.
     pub(super) fn find(&self, cell: Cell) -> Option<usize> {
         self.cells.binary_search(&cell).ok()
     }
@@ -51,7 +51,7 @@ impl Slice {
         }
     }
 
-    /// Returns the first and the last nanosecond that the slice covers.
+    /// Returns the first and the last nanosecond of the time buckets in this batch.
     pub(super) fn time_bounds(&self, grid: TimeGrid) -> (TimestampNs, TimestampNs) {
         let edge = |cell: Option<&Cell>| grid.bucket_bounds(cell.map_or(0, |cell| cell.bucket));
         (edge(self.cells.first()).0, edge(self.cells.last()).1)
@@ -78,8 +78,8 @@ impl Slices {
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, SourceError> {
-        // If the query can use the block's precomputed sums for the whole service, all series of the partition are in one group. Each time
-        // bucket is then read separately, so the samples need not be counted from the profile rows.
+        // A block can store precomputed sums for the whole service. If the query can use them, all series of the partition fall into the
+        // same `group_by` group. Each time bucket is then a batch of its own, so there is no need to count samples to size the batches.
         let stored =
             filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
         if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)

@@ -86,8 +86,8 @@ impl FilteredExport<'_> {
     }
 }
 
-/// Translates a stack for an export whose frames are packages or files instead of functions. Appends one pprof location per frame to
-/// `path`, leaf first. `known` caches the location of each name id.
+/// Converts a stack for an export that shows packages or files instead of functions. It appends one pprof location per frame to `path`,
+/// leaf first. `known` caches the pprof location for the id of each frame name.
 fn add_names(
     tree: &FilteredSymbols,
     stack: u32,

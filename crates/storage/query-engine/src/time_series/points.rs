@@ -9,7 +9,8 @@ use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 use crate::grid::TimeGrid;
 use crate::labels::{common_labels, without_annotations, without_names};
 
-/// The time buckets that have data, and the profiles that may be returned as their exemplars (example profiles).
+/// The points of one result series of a time series query, by time bucket. It also tracks the profiles that may be returned as examples
+/// (exemplars) for these points.
 #[derive(Default)]
 pub(super) struct GroupPoints {
     sums: BTreeMap<u64, (i64, u64)>,
@@ -17,8 +18,8 @@ pub(super) struct GroupPoints {
     annotations: BTreeMap<u64, BTreeSet<Label>>,
 }
 
-/// A profile that may become the exemplar (the example profile) of a time bucket. If the profile is split into several series, this has
-/// their total value and the labels that they have in common.
+/// A profile that may be returned as the example (the exemplar) of a time bucket. If the profile is split into several series, `value` is
+/// their total, and `labels` are the labels that they have in common.
 struct Candidate {
     time_ns: i64,
     value: i64,

@@ -1,6 +1,6 @@
-//! Step 1 of a stack filter: matches the rules against each location (a code address with its inlined functions). It determines which of
-//! the location's frames are kept. It also sets flags, such as "an `ignore` rule matches", which apply to every stack that contains the
-//! location.
+//! Step 1 of a stack filter: matches the rules against each location. A location is a code address with its inlined functions. This step
+//! determines which of the location's frames are kept. It also sets flags, such as "an `ignore` rule matches", which apply to every stack
+//! that contains the location.
 
 use std::ops::Range;
 
@@ -11,7 +11,8 @@ use crate::{LineView, SymbolSource, name_unsymbolised_frame};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
-/// Flag: the visible part of the stack has begun, because a `show_from` rule matches or the filter has no such rule.
+/// Flag: this frame and the frames that it calls can be shown. Either a `show_from` rule matches, which hides the callers above the match,
+/// or the filter has no such rule.
 pub(super) const STARTS: u32 = IGNORED << 1;
 /// Flag: a `prune_from` rule matches, so the frames that this frame calls are removed.
 pub(super) const PRUNES: u32 = IGNORED << 2;
@@ -25,7 +26,7 @@ const SHOWN: u32 = IGNORED << 5;
 /// Flag: the rules have been evaluated. Without it, a cached result with no other flags would look like an unused cache slot.
 const TESTED: u32 = IGNORED << 6;
 
-/// Stands for the function id of a location that has only an address, and no function or line.
+/// The function id that is used for a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
 /// Approximate number of rule evaluations in one call of [`LocationMatcher::match_next_batch`].
 const TESTS_PER_STEP: usize = 512;
@@ -33,7 +34,7 @@ const TESTS_PER_STEP: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub(super) struct MatchedLocation {
     pub(super) flags: u32,
-    /// The frames that the location keeps, as indexes into `LocationMatcher::frames`.
+    /// The frames of this location that the stack filter keeps, as indexes into `LocationMatcher::frames`.
     pub(super) frames: Range<u32>,
 }
 
@@ -52,8 +53,8 @@ pub struct LocationMatcher<'a> {
     /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
     /// inlined function.
     pub(super) frames: Vec<LineView>,
-    /// Caches the result of the rules for each function, as bit flags. Rules can also match on the binary, so each result is stored with
-    /// the id of its mapping.
+    /// Caches which rules match each function, as bit flags indexed by function id. Rules can also match on the binary that contains the
+    /// function, so each result is stored with the id of that binary's mapping.
     functions: Vec<(u32, u32)>,
     tests: usize,
 }
@@ -69,7 +70,7 @@ impl<'a> LocationMatcher<'a> {
     pub const WORKING_BYTES_PER_STACK: usize = 64;
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetail::Locations).
-    pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service: &'a str) -> Self {
+    pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service_name: &'a str) -> Self {
         let unless = |action: StackRuleAction, flag: u32| {
             if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag }
         };
@@ -80,7 +81,7 @@ impl<'a> LocationMatcher<'a> {
         Self {
             symbols,
             filter,
-            service,
+            service: service_name,
             needs_origins: filter.needs_code_origins(),
             given,
             stacks,

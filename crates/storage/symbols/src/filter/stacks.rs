@@ -10,8 +10,8 @@ use super::locations::{IGNORED, PRUNES, STARTS};
 pub(super) struct MatchedStack {
     /// The combined flags of all locations in the stack.
     pub(super) flags: u32,
-    /// The id of the stack that remains after `prune_from` rules have removed frames from its leaf end. It is 0 if the filter rejects the
-    /// stack.
+    /// The id of the shorter stack that remains after `prune_from` rules have removed this stack's innermost frames. It is 0 if the filter
+    /// rejects the stack.
     pub(super) end: u32,
 }
 
@@ -38,8 +38,8 @@ impl LocationMatcher<'_> {
         stacks
     }
 
-    /// Returns a function that lists the locations of a stack that the filter keeps, leaf first. Call this only after
-    /// [`advance`](Self::advance) has returned false.
+    /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
+    /// only after [`match_next_batch`](Self::match_next_batch) has returned false.
     pub fn kept_locations_lister(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {

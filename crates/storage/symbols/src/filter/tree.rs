@@ -43,7 +43,8 @@ impl FilteredSymbols {
         for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
             let (parent, location) = matcher.stacks[at];
             let shown = names.of_location(matcher, location);
-            // Leave out unsymbolised addresses above the outermost function, as the unfiltered tree does.
+            // A stack can begin with addresses that have no function name. Leave those out, so that the first named function is a child of
+            // the root, as in the unfiltered tree.
             let is_outermost = stacks[at].flags & !stacks[parent as usize].flags & NAMED != 0 && !shown.is_empty();
             let above = if is_outermost { 0 } else { nodes[parent as usize] };
             let descend = |node: u32, name: &u32| match joins_repeats && paths.nodes[node as usize].name == *name {
@@ -207,7 +208,8 @@ impl Paths {
         child
     }
 
-    /// Returns the new id of each node.
+    /// Numbers the nodes in preorder, so that each node is directly followed by its descendants. Returns the new id of each node, indexed
+    /// by its old id.
     fn number_in_preorder(&self) -> Vec<u32> {
         let mut sizes = vec![1_u32; self.nodes.len()];
         for (at, node) in self.nodes.iter().enumerate().skip(1).rev() {

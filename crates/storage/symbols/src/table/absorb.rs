@@ -35,14 +35,15 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `values`, and replaces their ids with ids of this table.
+    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `values_by_stack`, and replaces their ids with ids of
+    /// this table.
     ///
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
     /// therefore gets the same ids.
-    pub fn import_stacks_ignoring_builds(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
-        // Mark the stacks in `values` and their ancestors as `UNKNOWN`. Only those are interned.
+    pub fn import_stacks_ignoring_builds(&mut self, source: &dyn SymbolSource, values_by_stack: &mut [(u32, i64)]) {
+        // Mark the stacks in `values_by_stack` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];
-        values.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
+        values_by_stack.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
         for stack in (1..source.stack_count()).rev() {
             ids[source.stack_parent(stack) as usize] |= ids[stack as usize];
         }
@@ -55,7 +56,7 @@ impl SymbolTable {
                 ids[stack as usize] = index.stack_child(rows, ids[source.stack_parent(stack) as usize], location);
             }
         }
-        values.iter_mut().for_each(|(stack, _)| *stack = ids[*stack as usize]);
+        values_by_stack.iter_mut().for_each(|(stack, _)| *stack = ids[*stack as usize]);
     }
 }
 

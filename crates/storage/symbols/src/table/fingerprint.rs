@@ -60,7 +60,8 @@ impl FingerprintIndex {
     pub(super) fn find_all(&self, prints: &[Fingerprint], ids: &mut Vec<u32>) {
         let start = ids.len();
         let mask = self.slots.len().saturating_sub(1);
-        // The first loop does not branch on the values that it reads, so the CPU can overlap many cache misses.
+        // First read the initial slot of every fingerprint. This loop does not branch on the values that it reads, so the CPU can overlap
+        // many cache misses. The next loop then finds the exact slots.
         ids.extend(
             prints.iter().map(|print| self.slots.get(hash(*print) as usize & mask).map_or(UNKNOWN, |slot| slot.1)),
         );

@@ -172,8 +172,8 @@ impl SimStore {
         });
         let response = world.send_request(self.process, there, back, move |world| {
             let outcome = match fault {
-                RequestFault::Refused => Err(broken("503 slow down")),
-                RequestFault::Cut => Err(broken("connection refused")),
+                RequestFault::Refused => Err(broken("the simulated object store refused the request with status 503 (slow down)")),
+                RequestFault::Cut => Err(broken("cannot reach the simulated object store: connection refused")),
                 RequestFault::Conflict => {
                     Err(Error::AlreadyExists { path: key.clone(), source: "409 conflict".into() })
                 }
@@ -200,7 +200,7 @@ impl SimStore {
                 RequestFault::Done => format!("{operation} {key}: {result}"),
                 fault => format!("{operation} {key}: {result} ({fault:?})"),
             });
-            if fault == RequestFault::AnswerLost { Err(broken("500 internal error")) } else { outcome }
+            if fault == RequestFault::AnswerLost { Err(broken("the simulated object store responded with status 500 (internal error)")) } else { outcome }
         });
         response.await
     }
@@ -257,7 +257,7 @@ impl ObjectStore for SimStore {
         let (key, object) = self.request("get", location.as_ref(), work).await?;
         let size = object.bytes.len() as u64;
         let range = match &options.range {
-            Some(range) => range.as_range(size).map_err(|_| broken("416 range not satisfiable"))?,
+            Some(range) => range.as_range(size).map_err(|_| broken("the requested byte range is outside the simulated object (status 416)"))?,
             None => 0..size,
         };
         let bytes = object.bytes.slice(range.start as usize..range.end as usize);
@@ -279,14 +279,15 @@ impl ObjectStore for SimStore {
             let keys: Vec<String> = locations.iter().map(ToString::to_string).collect();
             let left = store.world.draw(|rng| if rng.random_bool(0.1) { rng.random_range(0..=keys.len()) } else { 0 });
             let work = move |objects: &mut Objects, _| {
-                // A partial failure skips every second key instead of the last ones, so that it leaves gaps.
+                // If the bulk delete fails partway, every second key survives instead of the last keys. This leaves gaps in a sequence of
+                // numbered objects.
                 let is_left = |at: usize| keys.len() > 1 && at.is_multiple_of(2) && at / 2 < left;
                 for key in keys.iter().enumerate().filter(|(at, _)| !is_left(*at)).map(|(_, key)| key) {
                     if objects.objects.remove(key).is_some() {
                         objects.deleted.insert(key.clone());
                     }
                 }
-                if left > 0 && keys.len() > 1 { Err(broken("500 some objects were not deleted")) } else { Ok(()) }
+                if left > 0 && keys.len() > 1 { Err(broken("the simulated object store failed to delete some of the objects (status 500)")) } else { Ok(()) }
             };
             store.request("delete", first.as_ref(), work).await?;
             Ok(stream::iter(locations.into_iter().map(Ok).collect::<Vec<_>>()))

@@ -23,8 +23,8 @@ pub struct ComparisonSetup {
     /// How many seconds of profiles from before the baseline were read, to learn how the service normally varies. It is set only if two
     /// versions of a service are compared.
     pub history_seconds: Option<f64>,
-    /// The number of other comparisons that are judged together with this one, such as the other benchmarks of a CI run. The accepted
-    /// chance of a false alarm is divided among all of them.
+    /// The number of other comparisons that are judged together with this one, such as the other benchmarks of a CI run. Each comparison
+    /// gets a stricter test, so that the chance of any false alarm among them stays within the accepted limit.
     pub other_comparisons: usize,
 }
 
@@ -67,17 +67,17 @@ impl ComparedProfileTotals {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)
     }
 
-    /// Returns the processes that are in `self` but not in `other`. Only these add noise to a comparison. If a process is in both the
-    /// baseline and the candidate, its peculiarities cancel out.
+    /// Returns the processes that are in `self` but not in `other`. Only these add noise to a comparison. If an unusually cheap or costly
+    /// process is in both the baseline and the candidate, it affects both equally.
     pub(super) fn own_processes(&self, other: &Self) -> Vec<&ProcessCost> {
         let shared: BTreeSet<u64> = other.processes.iter().map(|process| process.fingerprint).collect();
         self.processes.iter().filter(|process| process.cost > 0.0 && !shared.contains(&process.fingerprint)).collect()
     }
 
     /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
-    /// cheapest to the costliest, and do not occur in `other`. The limit keeps a comparison fast even for a large fleet.
-    pub fn choose_processes_to_read(&self, other: &Self) -> BTreeSet<u64> {
-        let mut own = self.own_processes(other);
+    /// cheapest to the costliest, and do not occur in `compared_with`. The limit keeps a comparison fast even for a large fleet.
+    pub fn choose_processes_to_read(&self, compared_with: &Self) -> BTreeSet<u64> {
+        let mut own = self.own_processes(compared_with);
         if own.len() < 2 {
             return BTreeSet::new();
         }
@@ -85,8 +85,8 @@ impl ComparedProfileTotals {
         own.iter().step_by(own.len().div_ceil(PROCESSES_MAX)).map(|process| process.fingerprint).collect()
     }
 
-    /// Returns the factor that converts the variance between processes into the variance of their mean. Processes that are also in `other`
-    /// add no variance. For `n` equally large processes that are only in `self`, the factor is `1 / n`.
+    /// Returns the factor that converts the variance between single processes into the variance of their mean. For example, with four
+    /// equally costly processes, the factor is 1/4. Processes that are also in `other` add no variance, and so do not add to the factor.
     pub(super) fn process_weight(&self, other: &Self) -> f64 {
         let whole: f64 = self.processes.iter().map(|process| process.cost.max(0.0)).sum();
         self.own_processes(other).iter().map(|process| (process.cost / whole).powi(2)).sum()

@@ -1,5 +1,5 @@
-//! Decides whether a comparison passes a CI check (the *gate*) that allows the cost to grow by at most a threshold (the *bound*). The
-//! outcome is "slower", "not slower by more than the bound" or "cannot tell".
+//! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
+//! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
 use super::result::{Ceiling, Comparison, Doubt};
 use crate::finding::Verdict;
@@ -39,8 +39,8 @@ pub enum SlowdownCheckOutcome<'a> {
     },
     /// Cannot tell: no cost grew by more than is allowed, but there are too few profiles to measure the noise.
     TooFew,
-    /// Cannot tell: one kind of request costs more in all its code, which may only mean that there are more such
-    /// requests.
+    /// Cannot tell: the cost of one kind of request grew evenly in all its functions. That may mean slower code, or only that there are
+    /// more such requests.
     InDoubt(&'a Doubt),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
@@ -63,8 +63,8 @@ impl SlowdownCheckOutcome<'_> {
 }
 
 impl Ceiling {
-    /// Derives the upper bound of the growth from a test. `lasting_error` is the part of the standard error that more
-    /// profiles would not reduce.
+    /// Derives an upper bound for the growth in cost from the result of a statistical test. `lasting_error` is the part of the standard
+    /// error that more profiles would not reduce.
     pub(super) fn from_test(result: TestResult, lasting_error: f64, confidence: f64) -> Self {
         // Only the upper end of the interval counts, so the test is one-sided.
         let [_, high] = result.interval(2.0 * confidence - 1.0);
@@ -72,8 +72,8 @@ impl Ceiling {
         Self { change: result.difference, high, lasting }
     }
 
-    /// Returns how many times as many profiles a decision would need. The uncertainty must shrink to `max_growth` (the allowed growth) or
-    /// to the measured growth, whichever is larger.
+    /// Returns by what factor the number of profiles must grow before the CI check can decide. For that, the uncertainty must shrink to the
+    /// allowed growth `max_growth` or to the measured growth, whichever is larger.
     fn count_profiles_factor(self, max_growth: f64) -> Option<f64> {
         count_profiles_factor(self.high - self.change, self.lasting, max_growth.max(self.change))
     }
@@ -88,19 +88,19 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 }
 
 impl Comparison {
-    /// Returns the first regression that adds more than `max_growth`, if any. `max_growth` is a fraction of the baseline's total
-    /// cost.
-    pub fn find_growth_above(&self, max_growth: f64) -> Option<ExcessiveSlowdown<'_>> {
+    /// Returns the first regression that adds more than `max_growth_fraction`, if any. `max_growth_fraction` is a fraction of the
+    /// baseline's total cost.
+    pub fn find_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveSlowdown<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),
         };
         let functions = functions.into_iter().map(|(name, growth)| ExcessiveSlowdown { function: Some(name), growth });
         // Under the same load, also check the total cost. A program can be too slow overall although no single function grew by more than
-        // `max_growth`.
+        // `max_growth_fraction`.
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
         let total = total.map(|growth| ExcessiveSlowdown { function: None, growth });
-        functions.chain(total).find(|failure| failure.growth > max_growth + ROUNDING)
+        functions.chain(total).find(|failure| failure.growth > max_growth_fraction + ROUNDING)
     }
 
     fn list_growth_of_older_server(&self) -> Vec<(&String, f64)> {
@@ -110,41 +110,41 @@ impl Comparison {
         lead.chain(rows.filter(|it| self.release.iter().all(|release| !release.explained.contains(it.0)))).collect()
     }
 
-    /// Decides whether the candidate is slower than a CI check allows. `max_growth` is the allowed growth, as a fraction of the baseline's
-    /// total cost.
-    pub fn check_growth_limit(&self, max_growth: f64) -> SlowdownCheckOutcome<'_> {
-        if let Some(failure) = self.find_growth_above(max_growth) {
+    /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the
+    /// baseline's total cost.
+    pub fn check_growth_limit(&self, max_growth_fraction: f64) -> SlowdownCheckOutcome<'_> {
+        if let Some(failure) = self.find_growth_above(max_growth_fraction) {
             return SlowdownCheckOutcome::Slower(failure);
         }
-        if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth) {
+        if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth_fraction) {
             return SlowdownCheckOutcome::InDoubt(doubt);
         }
-        if let Some(total) = self.total_change.filter(|total| *total > max_growth && self.work_change.is_none()) {
+        if let Some(total) = self.total_change.filter(|total| *total > max_growth_fraction && self.work_change.is_none()) {
             return SlowdownCheckOutcome::UnknownWork(total);
         }
         match self.ceiling {
             None => SlowdownCheckOutcome::TooFew,
-            Some(ceiling) if ceiling.high <= max_growth + ROUNDING => {
+            Some(ceiling) if ceiling.high <= max_growth_fraction + ROUNDING => {
                 SlowdownCheckOutcome::NotSlower(ceiling.high.max(0.0))
             }
             Some(ceiling) => SlowdownCheckOutcome::TooNoisy {
                 high: ceiling.high,
-                profiles_factor: ceiling.count_profiles_factor(max_growth),
+                profiles_factor: ceiling.count_profiles_factor(max_growth_fraction),
             },
         }
     }
 
-    /// Describes in a few sentences whether the cost grew by more than `max_growth`, a fraction of the baseline's total. `quote` escapes
-    /// function names for the output format.
-    pub fn describe_growth_check(&self, max_growth: f64, quote: impl Fn(&str) -> String) -> String {
-        let most = format_percent(max_growth);
+    /// Describes in a few sentences whether the cost grew by more than `max_growth_fraction`, a fraction of the baseline's total.
+    /// `quote_function_name` escapes function names for the output format.
+    pub fn describe_growth_check(&self, max_growth_fraction: f64, quote_function_name: impl Fn(&str) -> String) -> String {
+        let most = format_percent(max_growth_fraction);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
-        let outcome = match self.check_growth_limit(max_growth) {
+        let outcome = match self.check_growth_limit(max_growth_fraction) {
             SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what =
-                    function.map_or_else(|| "the total grew by".to_owned(), |name| format!("{} adds", quote(name)));
+                    function.map_or_else(|| "the total grew by".to_owned(), |name| format!("{} adds", quote_function_name(name)));
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
             }
             SlowdownCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
@@ -162,7 +162,7 @@ impl Comparison {
                 format!("Cannot tell: nothing grew by more than {most}, but with {untested}")
             }
             SlowdownCheckOutcome::InDoubt(it) => {
-                format!("Cannot tell: {}", describe_doubt(&quote(&it.function), it.relative))
+                format!("Cannot tell: {}", describe_doubt(&quote_function_name(&it.function), it.relative))
             }
             SlowdownCheckOutcome::UnknownWork(total) => {
                 format!("Cannot tell whether {} in total is more work or slower code.", format_change(total))

@@ -12,6 +12,7 @@ use crate::reading::{Note, Reading};
 /// The totals of the baseline or of the candidate of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Side")]
 pub struct Side {
     /// Number of profiles.
     pub profiles: usize,
@@ -27,14 +28,15 @@ pub struct Side {
     pub text: String,
 }
 
-/// The verdict of a comparison: either a regression, with the function that explains it best, or a pass for a new version without
-/// regressions.
+/// The verdict on the candidate of a comparison. It fails if there is a regression, and then names the function that explains it best. It
+/// passes if the candidate is a new version without regressions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "ReleaseJudgement")]
 pub struct ReleaseJudgement {
     /// `pass` or `fail`.
     pub verdict: Verdict,
-    /// The function that best explains the regression. Empty after a pass.
+    /// The function that best explains the regression. Empty if the verdict is `pass`.
     pub function: String,
     /// A description of the additional cost, written to follow the name of the function in a sentence.
     pub detail: String,
@@ -48,10 +50,12 @@ pub struct ReleaseJudgement {
 
 /// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SameWork")]
 pub struct SameWork {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
-    /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+    /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
+    /// functions at once.
     pub low: f64,
     /// Upper bound of the confidence interval of `change`. Without a test, both bounds equal `change`.
     pub high: f64,
@@ -70,6 +74,7 @@ pub struct SameWork {
 /// A function whose cost changed, after correcting for more or fewer requests. A share is the function's cost divided by the total cost of
 /// the baseline or of the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Change")]
 pub struct Change {
     /// Name of the function.
     pub function: String,
@@ -79,7 +84,8 @@ pub struct Change {
     pub candidate: f64,
     /// The change of the function's share: `candidate` minus `baseline`.
     pub change: f64,
-    /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+    /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
+    /// functions at once.
     pub change_low: f64,
     /// Upper bound of the confidence interval of `change`.
     pub change_high: f64,
@@ -124,19 +130,21 @@ pub struct FunctionShares {
 
 /// A function whose cost grew, and whose growth counts as a regression.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Grown")]
 pub struct Grown {
     /// Name of the function.
     pub function: String,
     /// The growth of the function's self cost or of its cost including callees, as a fraction of the baseline's total cost.
     pub growth: f64,
-    /// The likely cause of the growth. It is set only for the first entry of the comparison's `regressions`, and only if the comparison's
-    /// `release` does not report that function.
+    /// The likely cause of the growth. Only the first entry of the comparison's `regressions` can have it. It is left out if the
+    /// comparison's verdict, `release`, already reports that function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
 }
 
 /// A function that costs more, but is not a regression.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Excused")]
 pub struct Excused {
     /// Name of the function.
     pub function: String,
@@ -146,21 +154,25 @@ pub struct Excused {
 
 /// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Doubt")]
 pub struct Doubt {
     /// The function that handles these requests.
     pub function: String,
-    /// The additional cost of these requests, as a fraction of the baseline's total cost. Only the part that exceeds the growth of the
-    /// other requests counts.
+    /// The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is
+    /// not counted.
     pub growth: f64,
-    /// The same additional cost as in `growth`, but relative to what the handler would cost if it had grown like the other requests.
+    /// The additional cost of this kind of request, relative to its expected cost. The expected cost is what it would cost if it had grown
+    /// like the other requests.
     pub relative: f64,
 }
 
-/// An upper bound on the growth that could be hidden in the noise. All values are fractions of the baseline's total.
+/// An upper bound on how much the cost may have grown, given the noise in the profiles. All values are fractions of the baseline's total
+/// cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Ceiling")]
 pub struct Ceiling {
-    /// The measured change. If the load is known to be the same, it is the change of the total cost. Otherwise it is the change of the
-    /// function that may have grown most.
+    /// The measured change in cost. If the baseline and the candidate are known to have had the same load, it is the change of the total
+    /// cost. Otherwise it is the change of the function that may have grown most.
     pub change: f64,
     /// The upper end of the confidence interval of `change`, at the confidence level of the comparison.
     pub high: f64,
@@ -172,6 +184,7 @@ pub struct Ceiling {
 /// An estimate of how many more or fewer requests or jobs the candidate handled than the baseline. It is derived from the functions whose
 /// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "WorkChange")]
 pub struct WorkChange {
     /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
@@ -184,6 +197,7 @@ pub struct WorkChange {
 /// The largest growth of a function's cost that may be a regression, but that the profiles do not prove to be one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Suspicion")]
 pub struct Suspicion {
     /// The function whose cost grew.
     pub function: String,
@@ -201,8 +215,11 @@ pub struct Suspicion {
     pub profiles_factor: Option<f64>,
 }
 
-/// The result of comparing a baseline with a candidate. *Work* means the number of requests or jobs that were handled. Changes are
-/// fractions, and `(1 + total_change) = (1 + work_change) × (1 + same_work_change)`.
+/// The result of comparing the profiles before a change (the baseline) with those after it (the candidate). In field names, *work* means
+/// the number of requests or jobs that were handled.
+///
+/// Changes are fractions, and they multiply. For example, 20 % more requests (`work_change` 0.2) that each cost 10 % more
+/// (`same_work_change` 0.1) give a `total_change` of 0.32.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Comparison {
@@ -227,15 +244,15 @@ pub struct Comparison {
     /// The relative change of the total cost. `None` if the baseline or the candidate has no profiles, or if the baseline has no cost.
     /// `work_change` and `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
-    /// The part of the change in total cost that is explained by more, fewer or different requests. If the estimate in `work` is missing or
-    /// too uncertain, this field and `same_work_change` are `None`.
+    /// The relative change of the total cost that is explained by more, fewer or different requests. It is derived from the estimate in the
+    /// field `work`. If that estimate is missing or too uncertain, this field and `same_work_change` are `None`.
     pub work_change: Option<f64>,
     /// The relative change of the total cost that remains after correcting for more or fewer requests.
     pub same_work_change: Option<f64>,
     /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
     /// estimate, or if `same_load` is set.
     pub work: Option<WorkChange>,
-    /// The part of `same_work_change` that is in functions with a statistically significant change.
+    /// How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
     pub confirmed_change: Option<f64>,
     /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
     pub filtered_out: f64,
@@ -264,14 +281,15 @@ pub struct Comparison {
     pub regressions: Option<Vec<Grown>>,
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
     pub excused: Vec<Excused>,
-    /// The kind of request whose cost grew most, if the cause may simply be more requests.
+    /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.
     pub doubt: Option<Doubt>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
     pub suspicion: Option<Suspicion>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.
     pub ceiling: Option<Ceiling>,
-    /// The verdict on the candidate. It is set for a regression, unless the first grown function in `changed` already describes that
-    /// regression completely. If two versions of a service with enough earlier profiles are compared, it is also set for a pass.
+    /// The verdict on the candidate. A failing verdict is set for a regression, unless the first function in `changed` that grew already
+    /// describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough
+    /// earlier profiles.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseJudgement>,
     /// Caveats that help to interpret the result.
