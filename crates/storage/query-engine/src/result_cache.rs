@@ -80,7 +80,8 @@ pub struct QueryCache {
 struct Access {
     cache: ResultCache,
     tenant: TenantId,
-    /// The value that the cache's access counter had when the query began. The query may evict only entries that have not been used after that.
+    /// The value that the cache's access counter had when the query began. The query may evict only entries that have not been used
+    /// after that.
     began: u64,
     now: Duration,
 }
