@@ -138,7 +138,8 @@ fn add(stacks: &mut Stacks, program: &str, frames: &[Frame<'_>], value: i64) -> 
     stacks.add(node, value)
 }
 
-/// One profile to build from perf events: its name, its header, its stacks, and the factor by which the stacks' values are multiplied.
+/// The parts of one profile that is built from perf events. They are its name, its header, its stacks, and a factor by which to multiply
+/// the stacks' values.
 type Measure = (&'static str, ProfileHeader, Stacks, i64);
 
 fn measures(
@@ -159,8 +160,8 @@ fn measures(
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // For a tracepoint, store only the number of events. For other events, store the number of samples beside the sum of their periods,
-        // because it shows how reliable that sum is.
+        // For a tracepoint, store only the number of events. For other events, store the sum of their periods and also the number of
+        // samples. The number of samples shows how reliable that sum is.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());

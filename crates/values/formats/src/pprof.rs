@@ -14,10 +14,11 @@ use serde::Deserialize;
 use crate::{DecodeLimits, FormatError, IngestQueryParams};
 use crate::{ProfileContent, PushSeries};
 
-/// The end of the year 1970. Earlier timestamps are treated as missing.
+/// The end of the year 1970, in Unix nanoseconds. A profile with an earlier timestamp is treated as having no timestamp.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
-/// An entry of the client's `sample_type_config`. Units and sampling are taken from the profile itself.
+/// The settings for one sample type, from the `sample_type_config` that a client can send with a profile. Its settings for units and
+/// sampling are ignored, because the profile itself states both.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct SampleType {
     #[serde(rename = "display-name", default)]
@@ -38,7 +39,7 @@ pub(crate) type SampleTypes = HashMap<String, SampleType>;
 /// Reads a `sample_type_config`.
 pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
     serde_json::from_slice(json)
-        .map_err(|error| FormatError::malformed(format!("sample_type_config is not valid: {error}")))
+        .map_err(|error| FormatError::malformed(format!("the JSON in the form field sample_type_config is not valid: {error}")))
 }
 
 /// Whether an `aggregation` setting means that values are averaged over time instead of summed.
@@ -102,7 +103,7 @@ pub(crate) fn series(
 
 /// How the values of a profile must be aggregated, as declared by the client.
 struct Declarations {
-    /// The sample types that are averaged over time, as the value of the label `__states__`.
+    /// The value for the label `__states__`. It lists the sample types whose values are averaged over time instead of summed.
     states: String,
     /// Whether any values count from the start of the process.
     is_cumulative: bool,
@@ -247,7 +248,7 @@ struct Repair<'a> {
     parts: &'a ProfileFields<'a>,
     /// Rename functions to `<file> <function>`.
     files: bool,
-    /// Also rename functions whose file has an absolute path.
+    /// If true, a function whose source file has an absolute path is also renamed to `<file> <function>`.
     absolute_files: bool,
     /// If true, overwrite the id of the n-th function with the id of the n-th location.
     ids: bool,
@@ -275,7 +276,7 @@ impl Repair<'_> {
                     let part = self.function(part, functions, &mut texts);
                     if texts.bytes > bytes_max {
                         return Err(
-                            "the profile exceeds the size limit after its file names were added to its function names",
+                            "the profile exceeds the size limit after the server added file names to its function names: send a smaller profile",
                         );
                     }
                     append_field(&mut out, 5, FieldValue::Bytes(&part));

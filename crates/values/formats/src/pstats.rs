@@ -61,15 +61,15 @@ impl<'a> Reader<'a> {
     }
 
     fn read(&mut self) -> Result<(), &'static str> {
-        let entries = self.document.entries(self.document.root).ok_or("it is not a dictionary")?;
+        let entries = self.document.entries(self.document.root).ok_or("the top-level value of the file is not a Python dictionary")?;
         for [key, value] in entries {
             // Skip keys with a single item. They are markers, such as the one that Python's
             // sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
-                self.read_function(*key, *value).ok_or("an entry is not a function with its times and callers")?;
+                self.read_function(*key, *value).ok_or("an entry of the file does not describe a function with its times and callers")?;
             }
             if self.graph.calls.len() > self.calls_max {
-                return Err("it lists more calls than a file of this size can hold");
+                return Err("the file lists more caller-callee pairs than a valid file of its size can hold");
             }
         }
         Ok(())
@@ -88,8 +88,8 @@ impl<'a> Reader<'a> {
             let (count, weight) = match self.document.items(*costs) {
                 Some([count, _, _, weight]) => (count.number()?, weight.number()? * SECOND_NS as f64),
                 Some(_) => return None,
-                // For each caller, Python's module `profile` records only the number of calls. Estimate the caller's part of the time from
-                // its share of the calls.
+                // Python's module `profile` records only the number of calls from each caller, not their time. Estimate the time from the
+                // caller's share of all calls.
                 None => costs.number().map(|count| (count, total * count / calls.max(1.0)))?,
             };
             known_calls += count;
@@ -97,8 +97,9 @@ impl<'a> Reader<'a> {
             self.graph.calls.push(Call { caller, callee, weight });
         }
         if calls > known_calls {
-            // Attribute the remaining time to calls from unknown callers. In a call cycle, the times of the known callers overlap and can
-            // exceed the total, so keep a small minimum.
+            // Attribute the time that the known callers do not account for to unknown callers. In a call cycle, the times of the known
+            // callers overlap and can exceed the total. The unknown callers therefore get at least 1 % of the time that their calls would
+            // take on average.
             self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
         }
         Some(())

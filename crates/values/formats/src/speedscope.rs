@@ -90,8 +90,8 @@ impl Profile<'_> {
         self.start.unwrap_or_default().0
     }
 
-    /// Returns the unit of the sample weights. The format has no unit for allocation counts, so memory profilers write `none`, which
-    /// normally means CPU samples. The name in `exporter` distinguishes the two cases.
+    /// Returns the unit of the sample weights. Speedscope has no unit for allocation counts, so memory profilers write the unit `none`.
+    /// Other profilers use `none` for CPU samples. The profiler's name in `exporter`, or the profile's name, distinguishes the two cases.
     fn unit(&self, exporter: &str) -> &str {
         let unit = self.unit.0.trim();
         let is_count = unit.is_empty() || unit.eq_ignore_ascii_case("none");
@@ -118,8 +118,8 @@ struct Measure {
 }
 
 impl Measure {
-    /// Chooses the profile type from the unit in the file. `stated` is the type that the request gives as a suffix of the application name.
-    /// It is used only if its unit matches the file's.
+    /// Chooses the profile type from the unit in the file. The request can also name a type, as in `shop.cpu`, which is passed in `stated`.
+    /// That type is used only if it has the same unit as the file.
     fn of(unit: &str, stated: Option<SuffixProfileType>, source: &IngestQueryParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
@@ -137,7 +137,7 @@ impl Measure {
             _ => {
                 let units = "none, nanoseconds, microseconds, milliseconds, seconds, bytes";
                 return Err(FormatError::malformed(format!(
-                    "the unit {:?} is not one of {units}",
+                    "the speedscope profile has the unsupported unit {:?}: use one of {units}",
                     truncate_for_error(unit)
                 )));
             }
@@ -270,7 +270,8 @@ fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 
-/// Maps the frame indexes of the file to the frame ids of the series that is being built, so that each frame name is looked up only once.
+/// Caches the id that each stack frame of the speedscope file has in the series that is being built. Each frame name is then looked up only
+/// once.
 struct Frames<'a> {
     frames: &'a [Frame<'a>],
     /// For each frame of the file, its id in the stacks that are being built. 0 = not used yet.
@@ -278,7 +279,7 @@ struct Frames<'a> {
 }
 
 impl Frames<'_> {
-    /// Forgets all frame ids. Call it before switching to another [`Stacks`], because each of those assigns its own ids.
+    /// Clears the cached frame ids. Call this before adding frames to another [`Stacks`], because each [`Stacks`] assigns different ids.
     fn reset(&mut self) {
         self.known.clear();
         self.known.resize(self.frames.len(), 0);

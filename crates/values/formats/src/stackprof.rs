@@ -18,7 +18,7 @@ use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
-/// The default sampling interval of the time modes, in microseconds.
+/// The default sampling interval, in microseconds, of stackprof recordings that measure time.
 const INTERVAL_US: f64 = 1000.0;
 /// Maximum number of source lines over which the self value of one function is split.
 const LINES_MAX: usize = 256;
@@ -213,8 +213,8 @@ fn add_estimated_stacks(
                 break;
             }
             path.push(id);
-            // Record the function under the root for now. If its chain of callers forms a cycle, the walk then stops here, and the cycle is
-            // attached to the root.
+            // Record the root as this function's node for now. If the chain of callers leads back to this function, the walk then stops,
+            // and the cycle is attached to the root.
             made.insert(id, ROOT);
             next = callers.get(&id).map(|(_, caller)| *caller).filter(|caller| frames.contains_key(caller));
         }

@@ -6,14 +6,15 @@ use hashbrown::HashMap;
 use crate::frame_table::{FrameTable, SourcePosition};
 use crate::{DecodeLimits, FormatError};
 
-/// The frame for samples without a stack. The pprof decoder uses the same name.
+/// The name of the placeholder frame for samples that have no stack. The pprof decoder uses the same name.
 pub(crate) const NO_STACK: &str = "[no stack]";
 /// The root node, which is the parent of all stacks.
 pub(crate) const ROOT: u32 = 0;
 /// Maximum number of children that a node keeps in a linked list, which is enough for most nodes.
 /// Further children go into a hash map.
 const LISTED_MAX: usize = 8;
-/// Estimated input bytes per distinct frame, used to reserve capacity for at most [`FRAMES_RESERVED_MAX`] frames.
+/// The estimated number of input bytes per distinct stack frame. The input size is divided by it to reserve capacity, for at most
+/// [`FRAMES_RESERVED_MAX`] frames.
 const FRAME_BYTES: usize = 40;
 const FRAMES_RESERVED_MAX: usize = 1 << 16;
 
@@ -39,7 +40,7 @@ pub(crate) struct Stacks {
     children: HashMap<(u32, u32), u32, foldhash::fast::RandomState>,
     pub(crate) frames: FrameTable,
     stacks: usize,
-    /// Total depth of all stacks.
+    /// The number of frames in all stacks together.
     locations: usize,
     /// The text of the folded stack that was added last. `last_nodes` holds the end offset and the tree node of each of its frames.
     /// Consecutive stacks often share a prefix, whose nodes can then be reused.

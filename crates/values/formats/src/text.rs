@@ -48,7 +48,8 @@ fn is_control(byte: u8) -> bool {
 
 /// Detects UTF-16 without a byte-order mark. It accepts only Latin-1 characters, which covers nearly all source code.
 fn is_utf16(body: &[u8], unit: fn([u8; 2]) -> u16) -> bool {
-    // One byte of each pair must be zero, so other input nearly always fails within two pairs.
+    // In UTF-16 text with only Latin-1 characters, one byte of each pair is zero. Any other input nearly always fails this check within two
+    // pairs.
     let (pairs, _) = body[..body.len().min(INSPECTED_BYTES)].as_chunks();
     pairs.len() >= UTF16_UNITS_MIN
         && pairs.iter().all(|pair| matches!(unit(*pair), 0x09 | 0x0a | 0x0d | 0x20..=0x7e | 0xa0..=0xff))

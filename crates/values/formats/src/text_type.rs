@@ -12,8 +12,8 @@ pub(crate) struct SuffixProfileType {
     pub(crate) name: &'static str,
     kind: &'static str,
     unit: &'static str,
-    /// For a profile that measures time, the name of the sample type that applies once its sample counts have been converted to
-    /// nanoseconds. `None` for other profiles.
+    /// The name of the sample type after sample counts have been converted to nanoseconds, such as `cpu`. `None` for profiles that do not
+    /// measure time.
     pub(crate) scaled: Option<&'static str>,
 }
 

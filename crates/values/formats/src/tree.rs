@@ -41,8 +41,8 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
     if reader.is_empty() {
         return Ok(stacks);
     }
-    // The nodes that still have unread children, each with the number of those children. Beyond the depth limit, a child is merged into its
-    // parent's node, but it still needs an entry here to count its own children.
+    // A stack of the nodes that still have unread children, each with the number of those children. A node beyond the depth limit is merged
+    // into its parent. It still gets an entry here, because its children must be counted as they are read.
     let mut open = vec![(ROOT, record(&mut reader, Some(limits))?.children)];
     while let Some((parent, left)) = open.last_mut() {
         if *left == 0 {
@@ -63,11 +63,12 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
 
 /// A trie node that still has unread children.
 struct OpenNode {
-    /// The length of the node's key, which is the folded-stack text from the root to this node. `complete` is the length of the key up to
-    /// and including its last `;`.
+    /// The length of the folded-stack text from the root to this node. The field `complete` is the length of that text up to and including
+    /// its last `;`.
     key: usize,
     complete: usize,
-    /// The node in the resulting tree of stacks for the last complete frame name in the key.
+    /// The folded-stack text of this trie node can end in the middle of a frame name. This is the node of its last complete frame in the
+    /// resulting tree of stacks.
     node: u32,
     children: u64,
 }
@@ -129,8 +130,8 @@ fn value(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Returns the format `tree` or `trie` if the whole body consists of valid records of these formats. Both have the same record layout, but
-/// only the names in a trie contain the frame separator `;`.
+/// Detects whether the whole body is in the format `tree` or `trie`. Both formats have the same record layout, but only the names in a trie
+/// contain the frame separator `;`.
 pub(crate) fn format(body: &[u8]) -> Option<Format> {
     let mut reader = ProtobufReader::new(body);
     let mut open = 1_u64;

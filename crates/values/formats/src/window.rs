@@ -46,7 +46,8 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
             describe_duration(last.saturating_sub(now_ns))
         )
     };
-    // If a long recording has just ended, its end may be recent enough although its start is not.
+    // If a long recording has just ended, its start may be too old for the server to accept. Its end can still be recent enough, and then
+    // serves as its timestamp.
     let is_end_taken = first == last && (oldest..newest).contains(&end);
     let target = if is_end_taken { end } else { now_ns };
     all.iter_mut().for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.time_ns()))));

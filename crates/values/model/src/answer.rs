@@ -1,6 +1,6 @@
 //! The result of a query, with a list of the data that is missing from it.
 
-/// A result that may be incomplete.
+/// The result of a query, together with a list of the damaged or unreachable data that is missing from it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AnswerWithExclusions<T> {
     /// The result itself.

@@ -15,13 +15,13 @@ use crate::{Labels, ProfileId};
 /// pause.
 pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 
-/// The label that marks a *pool*: a set of continuously profiled processes of one service that is reported as a single process.
+/// The label that marks a *pool*: several continuously profiled processes of one service that are reported as a single process.
 ///
-/// The label's value is the pool's weight times 1,000,000. The weight is the time that the profiles represent, divided by the time that
-/// they measured. For example, it is 1 if there are no gaps between the profiles.
+/// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
+/// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
 pub const PROCESS_POOL_LABEL: &str = "__pool__";
-/// The factor by which the weight of a pool (several processes that are reported as one) is multiplied to get the value of [`PROCESS_POOL_LABEL`].
-/// A weight of 1 is stored as 1,000,000.
+/// The value of [`PROCESS_POOL_LABEL`] is a weight multiplied by this factor, so a weight of 1 is written as 1,000,000. That label marks
+/// several processes that are reported as one.
 pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
@@ -43,19 +43,19 @@ pub struct PushCoverageQuery {
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
     pub sample_labels: SampleLabelNames,
-    /// Whether the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL). Applies
-    /// only if the query selects and groups by service alone.
+    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL).
+    /// This applies only if the query selects and groups by no label other than the service name.
     pub may_pool: bool,
 }
 
 /// A summary of consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PushSummary {
-    /// When the first profile began.
+    /// When the first of the summarised profiles began, in Unix milliseconds.
     pub first_ms: i64,
-    /// When the last profile began.
+    /// When the last of the summarised profiles began, in Unix milliseconds.
     pub last_ms: i64,
-    /// When the last of the profiles ended.
+    /// When the last of the summarised profiles ended, in Unix milliseconds.
     pub end_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
@@ -81,11 +81,13 @@ impl PushSummary {
         }
     }
 
-    /// Merges `next` into this summary, and returns whether it did. They are merged if both begin in the same time cell (an aligned
-    /// interval of `cell_ms`) and no long gap separates them. `next` must not begin before this summary.
+    /// Merges `next` into this summary if possible, and returns whether it did. `next` must not begin before this summary.
+    ///
+    /// Time is divided into intervals of `summary_interval_ms`. The summaries are merged if both begin in the same interval, and at most
+    /// two minutes separate them.
     #[inline]
-    pub fn try_merge_next(&mut self, next: &Self, cell_ms: i64) -> bool {
-        let belongs = next.first_ms.abs_diff(self.first_ms) < (cell_ms - self.first_ms.rem_euclid(cell_ms)) as u64
+    pub fn try_merge_next(&mut self, next: &Self, summary_interval_ms: i64) -> bool {
+        let belongs = next.first_ms.abs_diff(self.first_ms) < (summary_interval_ms - self.first_ms.rem_euclid(summary_interval_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
@@ -98,18 +100,18 @@ impl PushSummary {
     }
 }
 
-/// Sorts push summaries by time. Merges those that begin in the same time cell (an aligned interval of `cell_ms`) and have no long gap
-/// between them.
-pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
+/// Sorts summaries of pushes by time, and merges neighbours. Time is divided into intervals of `summary_interval_ms`. Two summaries are
+/// merged if both begin in the same interval, and at most two minutes separate them.
+pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, summary_interval_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
-    summaries.dedup_by(|next, summary| summary.try_merge_next(next, cell_ms));
+    summaries.dedup_by(|next, summary| summary.try_merge_next(next, summary_interval_ms));
 }
 
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i64) {
-    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, cell_ms)) {
+pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, summary_interval_ms: i64) {
+    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, summary_interval_ms)) {
         summaries.push(push);
     }
 }
@@ -119,13 +121,15 @@ pub fn find_summary_index(summaries: &[PushSummary], time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
-/// The sums of one process's sample values for one combination of group-by label values, with one sum per push summary.
+/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each [`PushSummary`],
+/// which covers consecutive pushes of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSumsByPushSummary {
     /// The values of the group-by labels.
     pub group: GroupByValues,
-    /// Pairs `(index of a push summary, sum)`, sorted by index. The sum covers this group's sample values in the pushes of that summary,
-    /// and wraps on overflow. A summary is omitted if none of its selected series belongs to the group.
+    /// Pairs `(index of a push summary, sum)`, sorted by index. A push summary covers consecutive pushes of the process. The sum adds up
+    /// this group's sample values in those pushes, and wraps on overflow. A summary has no pair if its pushes have no selected series in
+    /// this group.
     pub sums: Vec<(u32, i64)>,
 }
 
@@ -143,12 +147,12 @@ impl GroupSumsByPushSummary {
     }
 }
 
-/// The pushes of one process.
+/// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessPushCoverage {
     /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels_of`].
     pub labels: Labels,
-    /// The summaries of the process's pushes, joined where possible and sorted by time. Never empty.
+    /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<PushSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
     pub groups: Vec<GroupSumsByPushSummary>,
@@ -173,8 +177,8 @@ impl ProcessPushCoverage {
         self.summaries = summaries;
     }
 
-    /// Each sum refers to a push summary by index. After the summaries have been merged into `joined`, this changes each index to that of
-    /// the merged summary.
+    /// Updates the indexes by which the sums refer to push summaries. `joined` is the new list of summaries, in which neighbours have been
+    /// merged.
     fn renumber(&mut self, joined: &[PushSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
             *summary = find_summary_index(joined, self.summaries[*summary as usize].first_ms) as u32;
@@ -188,11 +192,11 @@ pub struct PushCoverage {
     /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is copied from the
     /// query.
     pub cell_ms: i64,
-    /// Labels that turned out to describe individual samples, but that the query did not list as such. Processes cannot be identified
-    /// correctly without them. If there are any, the other fields are empty, and the query must be repeated with these labels added.
+    /// Newly found labels that describe individual samples, such as a thread name. The query did not list them, so it could not identify
+    /// processes correctly. If there are any, the other fields are empty, and the query must be repeated with these labels added.
     pub new_sample_labels: SampleLabelNames,
-    /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its profile
-    /// type implies this, or its client declared it.
+    /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. A series holds
+    /// snapshots if its profile type implies so, or if the client that pushed it declared so.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
     pub processes: Vec<ProcessPushCoverage>,
@@ -203,30 +207,30 @@ impl PushCoverage {
     pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
-    pub fn new(cell_ms: i64) -> Self {
-        Self { cell_ms, new_sample_labels: SampleLabelNames::default(), has_states: false, processes: Vec::new() }
+    pub fn new(summary_interval_ms: i64) -> Self {
+        Self { cell_ms: summary_interval_ms, new_sample_labels: SampleLabelNames::default(), has_states: false, processes: Vec::new() }
     }
 
     /// Merges another partial result. The order of the parts does not matter.
-    pub fn merge(&mut self, part: Self) {
-        self.new_sample_labels.merge(part.new_sample_labels);
+    pub fn merge(&mut self, partial_result: Self) {
+        self.new_sample_labels.merge(partial_result.new_sample_labels);
         if !self.new_sample_labels.is_empty() {
             self.has_states = false;
             self.processes = Vec::new();
             return;
         }
-        self.has_states |= part.has_states;
+        self.has_states |= partial_result.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
         let by_labels = |left: &ProcessPushCoverage, right: &ProcessPushCoverage| left.labels.cmp(&right.labels);
-        self.processes = merge_sorted(processes, part.processes, by_labels, |process, other| {
+        self.processes = merge_sorted(processes, partial_result.processes, by_labels, |process, other| {
             process.merge(other, cell_ms);
             true
         });
     }
 
-    /// Counts the data points of the result, for checking it against the size limit. For each process, it takes the number of push
-    /// summaries or the number of sums, whichever is larger.
+    /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
+    /// push summaries or its number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
         self.processes.iter().map(ProcessPushCoverage::count_points).sum()
     }

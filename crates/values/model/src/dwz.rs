@@ -28,8 +28,8 @@ impl DwzSupplementLink {
 }
 
 /// Returns the id by which other files refer to a supplementary file.
-pub fn supplement_id(debug_sup: Option<&[u8]>, build_id: Option<&[u8]>) -> Option<String> {
-    let own = debug_sup.and_then(read_debug_sup).filter(|(is_supplement, _)| *is_supplement);
+pub fn supplement_id(debug_sup_section: Option<&[u8]>, build_id: Option<&[u8]>) -> Option<String> {
+    let own = debug_sup_section.and_then(read_debug_sup).filter(|(is_supplement, _)| *is_supplement);
     own.map(|(_, link)| link.id).or_else(|| build_id.map(hex::encode))
 }
 

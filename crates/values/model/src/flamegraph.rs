@@ -24,8 +24,8 @@ impl FlameGraph {
         Self::from_drawable(view, view.nodes().len())
     }
 
-    /// Lays out a tree with `count` nodes, which are numbered from 0 with parents first. The name table requires siblings to be visited
-    /// from last to first. Each level is therefore filled from right to left, and reversed afterwards.
+    /// Lays out a tree with `count` nodes, which are numbered from 0 with parents first. The API lists function names in the order of a
+    /// walk that visits siblings from last to first. Each level is therefore filled from right to left, and reversed afterwards.
     pub(crate) fn from_drawable<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
         let rooms = level_sizes_max(tree, count);
         let mut names = NameTable::new();
@@ -95,9 +95,9 @@ fn finish_level(mut bars: Vec<[i64; 4]>) -> Vec<i64> {
 /// The name table of a flame graph. Names must be added in the order of a depth-first walk that visits siblings from last to first. The
 /// empty name becomes `total`.
 pub(crate) struct NameTable<T> {
-    /// For each name in the table except `total`, the first bar that has this name.
+    /// For each name in the table, the first bar that has this name. The root's name, `total`, has no entry.
     bars: Vec<T>,
-    /// Indexed by the id that the tree uses for a name: the name's index in this table plus 1, or 0 if the name has not occurred.
+    /// Maps the tree's name ids to indexes in this table. An entry holds the index plus 1, or 0 if the name has not been added yet.
     known: Vec<u32>,
     /// The table index of the name `other`, which is given to the bars that sum up truncated nodes. A real function named `other` gets the
     /// same index.
@@ -109,8 +109,8 @@ impl<T> NameTable<T> {
         Self { bars: Vec::new(), known: Vec::new(), other: None }
     }
 
-    /// Returns the table index of the name that has the id `label_id` in the tree. Only if the name is new, it calls `describe` to get the
-    /// bar and the name's bytes.
+    /// Returns this table's index for the name whose id in the tree is `label_id`. If the name is not in the table yet, `describe` is
+    /// called to get its bar and its bytes.
     #[inline]
     pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
         match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {

@@ -51,8 +51,8 @@ impl FlameGraphDiff {
         Self::from_totals(&union, &values, &totals, max_nodes)
     }
 
-    /// Lays out `union`, the tree of all paths of the two compared profiles. The caller gives each node's self value and total in each
-    /// profile. A total may include children that have already been truncated.
+    /// Lays out a differential flame graph. `union` has the paths of both compared profiles. `values` and `totals` give each node's self
+    /// value and total in each profile. A total may include children that have already been truncated.
     pub(crate) fn from_totals(
         union: &Tree,
         values: &[Vec<i64>; 2],

@@ -26,7 +26,7 @@ pub struct FunctionSearchQuery {
     pub limit: usize,
 }
 
-/// The occurrence of a function in the profiles of one service.
+/// When, and in which profile types and source files, a function was seen in one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionOccurrence {
     /// The ids of the service's profile types.
@@ -60,11 +60,11 @@ impl FunctionOccurrence {
 
 /// The result of a function search: for each function name, the services in which it occurs.
 ///
-/// The index keeps the names that come first alphabetically, up to its limit on functions. A second limit applies to the number of
+/// The result keeps the names that come first alphabetically, up to its limit on functions. A second limit applies to the number of
 /// (function, service) pairs. The function that exceeds this second limit is still kept, but later names are dropped.
 ///
-/// A partial result that is over the second limit is not an error, because earlier names from other partial results may displace its last
-/// names. Only the final result can be rejected as too large.
+/// A partial result may exceed the second limit without an error. Merging can still replace its last names with earlier names from other
+/// partial results. Only the final result can be rejected as too large.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionSearchResult {
     functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
@@ -77,12 +77,12 @@ pub struct FunctionSearchResult {
 }
 
 impl FunctionSearchResult {
-    /// Creates an empty index for at most `limit` functions.
-    pub fn new(limit: usize) -> Self {
-        Self::with_occurrence_limit(limit, FUNCTION_OCCURRENCES_MAX)
+    /// Creates an empty search result that keeps at most `functions_max` functions.
+    pub fn new(functions_max: usize) -> Self {
+        Self::with_occurrence_limit(functions_max, FUNCTION_OCCURRENCES_MAX)
     }
 
-    /// Like [`new`](Self::new), with a custom bound on (function, service) pairs.
+    /// Like [`new`](Self::new), but `places_max` sets the maximum number of (function, service) pairs.
     pub(crate) fn with_occurrence_limit(limit: usize, places_max: usize) -> Self {
         Self { functions: BTreeMap::new(), limit, places: 0, places_max, more: false }
     }
@@ -92,13 +92,13 @@ impl FunctionSearchResult {
         &self.functions
     }
 
-    /// Maximum number of functions that the index keeps.
+    /// Maximum number of functions that the search result keeps.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Whether the index has room for a function with this name, given that it keeps the alphabetically first names. If not, this also sets
-    /// the flag `more`.
+    /// Whether the search result would keep a function with this name. A full result keeps only the alphabetically first names. If the name
+    /// would be dropped, this also sets the field `more`, which reports that the result is truncated.
     pub fn check_room_for(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
@@ -106,7 +106,7 @@ impl FunctionSearchResult {
         !is_beyond
     }
 
-    /// Adds an occurrence of a function in a service. If the index is then too large, the alphabetically last names are removed.
+    /// Records that a function occurs in a service. If the search result is then too large, the alphabetically last names are removed.
     pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
         if !self.check_room_for(name) {
             return;

@@ -13,10 +13,10 @@ impl FunctionRegex {
         Matcher::new("function", MatchOp::Matches, text).map(Self)
     }
 
-    /// Matches the names that contain `text`, ignoring case.
-    pub fn containing(text: &str) -> Result<Self, StatusError> {
+    /// Matches the names that contain `substring`, ignoring case.
+    pub fn containing(substring: &str) -> Result<Self, StatusError> {
         let mut pattern = "(?i).*".to_owned();
-        for char in text.chars() {
+        for char in substring.chars() {
             pattern.extend(char.is_ascii_punctuation().then_some('\\').into_iter().chain([char]));
         }
         pattern.push_str(".*");

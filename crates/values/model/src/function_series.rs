@@ -15,7 +15,8 @@ use crate::selection::{SampleFilter, Selection, last_point};
 use crate::sorted::merge_sorted;
 use crate::{TimeRange, TimestampMs};
 
-/// Maximum number of points in one result, counting functions and totals together.
+/// Maximum number of points in the result of a query for function values over time. The points of individual functions count, and so do the
+/// points of the totals over all functions.
 pub const FUNCTION_POINTS_MAX: usize = 2_000_000;
 
 /// The functions that a query selects.
@@ -48,8 +49,8 @@ impl FunctionSelector {
 /// A validated query for the values of functions over time.
 #[derive(Clone, Debug)]
 pub struct FunctionSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first bucket ends at `start`, so the query also reads
-    /// the `step_ms` before it.
+    /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
+    /// query also reads the `step_ms` milliseconds before the range.
     pub selection: Selection,
     /// The samples to count.
     pub filter: SampleFilter,
@@ -57,12 +58,13 @@ pub struct FunctionSeriesQuery {
     pub functions: FunctionSelector,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
-    /// Bucket width in milliseconds, at least 1. Buckets are those of [`TimeSeriesQuery`](crate::query::TimeSeriesQuery).
+    /// The width of a time bucket in milliseconds, at least 1. The buckets have the same boundaries as in a
+    /// [`TimeSeriesQuery`](crate::query::TimeSeriesQuery).
     pub step_ms: i64,
 }
 
 impl FunctionSeriesQuery {
-    /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`.
+    /// Returns the timestamp of the last point. Points are `step_ms` apart, from the start of the time range to at most its end.
     pub fn last_point_time(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
@@ -90,7 +92,7 @@ impl FunctionSeriesQuery {
         self.over(TimestampMs(first), end, step_ms)
     }
 
-    /// A query for exactly the profiles of the range, in a single bucket.
+    /// Returns a query that sums exactly the profiles of this query's time range into a single time bucket.
     #[must_use]
     pub fn with_range_as_single_bucket(&self) -> Self {
         let start = self.selection.range.start();
@@ -98,7 +100,7 @@ impl FunctionSeriesQuery {
         self.clipped(end, end.0.saturating_sub(start.0).max(1))
     }
 
-    /// Returns a query for exactly the profiles of the range, in buckets `[t, t + step)` that start at multiples of `step_ms`. The
+    /// Returns a query that reads exactly the profiles of this query's time range. Its time buckets start at multiples of `step_ms`. The
     /// timestamp of a point is the last millisecond of its bucket.
     #[must_use]
     pub fn with_aligned_buckets(&self, step_ms: i64) -> Self {
@@ -117,7 +119,8 @@ impl FunctionSeriesQuery {
         if range.start() == range.end() { self.clone() } else { self.clipped(range.start(), self.step_ms) }
     }
 
-    /// Puts the profiles of the range into buckets that end at `first`, `first + step_ms` and so on.
+    /// Returns a query that reads only the profiles of this query's time range. Its time buckets end at `first`, `first + step_ms` and so
+    /// on.
     fn clipped(&self, first: TimestampMs, step_ms: i64) -> Self {
         let rest = u64::try_from(self.selection.range.end().0.saturating_sub(first.0)).unwrap_or(0);
         let step = step_ms.max(1).unsigned_abs();
@@ -136,6 +139,7 @@ impl FunctionSeriesQuery {
 /// Selects a function's self value (the function alone) or its total (including the functions that it calls).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "FunctionValue")]
 pub enum FunctionValue {
     /// Samples whose innermost frame is the function.
     #[default]
@@ -164,7 +168,7 @@ impl FunctionValue {
     }
 }
 
-/// The values of one function in one bucket.
+/// The self value and the total of one function in one time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionPoint {
     /// The end of the time bucket, inclusive.
@@ -186,7 +190,7 @@ pub struct PartialFunctionSeries {
     pub points: Vec<FunctionPoint>,
 }
 
-/// The total of all functions in one bucket.
+/// The sum over all functions in one time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TotalPoint {
     /// The end of the time bucket, inclusive.
@@ -195,7 +199,8 @@ pub struct TotalPoint {
     pub value: i64,
 }
 
-/// The totals over all functions for one combination of group-by label values. Dividing a function's value by them gives its share.
+/// A time series of the sum over all functions, for one combination of group-by label values. Divide a function's value by this sum to get
+/// the function's share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionTotals {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -237,7 +242,7 @@ impl FunctionSeries {
         });
     }
 
-    /// Number of points, counting functions and totals together.
+    /// Counts the points of all time series in the result: those of individual functions, and those of the totals over all functions.
     pub fn count_points(&self) -> usize {
         self.functions.iter().map(|series| series.points.len()).sum::<usize>()
             + self.totals.iter().map(|totals| totals.points.len()).sum::<usize>()

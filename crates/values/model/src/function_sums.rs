@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::StatusError;
 
-/// Two wrapping sums for each function: its self value, and its total. A function whose sums are both 0 is left out.
+/// A table with the self value and the total of each function. Both sums wrap on overflow. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSums {
     /// All function names, sorted and concatenated.
@@ -20,8 +20,8 @@ pub struct FunctionSums {
 
 impl FunctionSums {
     /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
-    pub fn new<'a>(rows: impl Iterator<Item = (&'a str, [i64; 2])>) -> Result<Self, StatusError> {
-        let table = Self::from_sorted(rows);
+    pub fn new<'a>(names_with_self_and_total: impl Iterator<Item = (&'a str, [i64; 2])>) -> Result<Self, StatusError> {
+        let table = Self::from_sorted(names_with_self_and_total);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
             false => Err(StatusError::internal(
@@ -109,10 +109,11 @@ impl FunctionSums {
         *self = all;
     }
 
-    /// Copies the row `first` of another table, and following rows whose names sort before `limit`. Returns the next row to copy.
+    /// Copies the row `first` of another table, and some following rows whose names sort before `limit`. Returns the index of the next row
+    /// to copy.
     ///
-    /// Each service has its own packages, so the tables of a fleet alternate in long stretches. The step doubles after each comparison,
-    /// which passes such a stretch with few comparisons. The rest of a stretch is left for the next call.
+    /// Different services have different packages, so a merge often copies many consecutive rows from the same table. To need few
+    /// comparisons, the search looks twice as far ahead after each one. Rows that it stops short of are left for the next call.
     fn copy_rows_before(&mut self, other: &Self, first: usize, limit: &str) -> usize {
         let mut last = first;
         let mut step = 1;

@@ -15,7 +15,7 @@ pub const HEATMAP_DOTS_MAX: usize = 1_000_000;
 /// Whether each dot of a heatmap represents a profile or a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeatmapDotKind {
-    /// The total of one profile.
+    /// Each dot of the heatmap shows the total of one profile.
     Profile,
     /// A dot is the sum of one span's samples within one profile. It is placed at the time of that profile.
     Span,
@@ -24,23 +24,23 @@ pub enum HeatmapDotKind {
 /// A validated heatmap query.
 #[derive(Clone, Debug)]
 pub struct HeatmapQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first time slot ends at `start`, so the query also
-    /// reads the `step_ms` before it.
+    /// The profiles to read. `selection.range` is the requested time range. The first column of the heatmap ends at the start of that
+    /// range, so the query also reads the `step_ms` milliseconds before the range.
     pub selection: Selection,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
-    /// The width of one time slot (a column of the heatmap) in milliseconds, at least 1. Slots are `(t-step, t]` for `t = start,
-    /// start+step, …`.
+    /// The width of one column of the heatmap in milliseconds, at least 1. The first column ends at the start of the time range. A column
+    /// includes its end time, but not its start time.
     pub step_ms: i64,
     /// Whether dots are profiles or spans.
     pub kind: HeatmapDotKind,
-    /// If true, each dot (a profile or span) carries the labels of its series, so that they can be shown when the dot is returned as an
-    /// exemplar.
+    /// If true, each profile or span in the heatmap carries the labels of its series. They are shown if the profile or span is returned as
+    /// an exemplar.
     pub labels: bool,
 }
 
-/// Identifies a heatmap dot (a profile or span) among those with the same group-by label values. Dots with equal keys are summed when
-/// partial results are merged.
+/// Identifies one profile or span in a heatmap, among those with the same group-by label values. When partial results are merged, the
+/// values of entries with equal keys are summed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct HeatmapDotKey {
     /// When the profile was taken.
@@ -59,7 +59,7 @@ pub struct HeatmapDotKey {
 pub struct HeatmapDot {
     /// The time and the ids that identify this profile or span.
     pub key: HeatmapDotKey,
-    /// Wrapping sum of the dot's sample values.
+    /// The sum of the sample values of this profile or span. It wraps on overflow.
     pub value: i64,
     /// The labels that are the same in all series that contribute to this profile or span, except the group-by labels. Empty unless the
     /// query requests labels.
@@ -68,15 +68,15 @@ pub struct HeatmapDot {
 
 impl HeatmapDot {
     /// Adds the value that another partial result has for the same profile or span.
-    pub fn add(&mut self, piece: &Self) {
-        self.value = self.value.wrapping_add(piece.value);
-        if self.labels != piece.labels {
-            self.labels = self.labels.intersection(&piece.labels);
+    pub fn add(&mut self, same_dot_from_other_result: &Self) {
+        self.value = self.value.wrapping_add(same_dot_from_other_result.value);
+        if self.labels != same_dot_from_other_result.labels {
+            self.labels = self.labels.intersection(&same_dot_from_other_result.labels);
         }
     }
 }
 
-/// The heatmap dots (profiles or spans) for one combination of group-by label values. They are sorted by key, and no key is repeated.
+/// The profiles or spans of a heatmap that have one combination of group-by label values. They are sorted by key, and no key is repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeatmapDots {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
@@ -94,7 +94,7 @@ pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDots>>) -> Vec<
     groups.into_iter().map(|(group, dots)| HeatmapDots { group, dots: sum_by_key(dots) }).collect()
 }
 
-/// Number of dots in a result.
+/// Counts the dots in a heatmap result. Each dot is one profile or span.
 pub fn count_dots(parts: &[HeatmapDots]) -> usize {
     parts.iter().map(|part| part.dots.len()).sum()
 }

@@ -21,8 +21,8 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
     if !(name.contains('$') || name.contains("Accessor") || name.contains("/0x0000")) {
         return (name.into(), line);
     }
-    // The last dot usually separates the class from the method. If a digit follows the dot, the rest is instead the address of a hidden
-    // class (one generated at run time). The frame then names the class of an allocated object, and has no method.
+    // The last dot usually separates the class from the method. But if a digit follows that dot, the rest is the address of a class that
+    // was generated at run time. The frame then names the class of an allocated object, and has no method.
     let head = name.split('(').next().unwrap_or(name);
     let class_end = head.rfind('.').filter(|at| !head[at + 1..].starts_with(|it: char| it.is_ascii_digit()));
     let (class, method) = name.split_at(class_end.unwrap_or(head.len()));

@@ -21,7 +21,8 @@ pub mod label_name {
     pub const PERIOD_TYPE: &str = "__period_type__";
     /// The unit of a profile's sampling period, such as `nanoseconds`.
     pub const PERIOD_UNIT: &str = "__period_unit__";
-    /// A client sets this label to `false` to disable delta computation. Never stored.
+    /// A client sets this label to `false` to say that its values need no conversion from cumulative values to differences. The label is
+    /// never stored.
     pub const DELTA: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
     pub const OTEL: &str = "__otel__";
@@ -31,18 +32,19 @@ pub mod label_name {
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that a sampling rule dropped, and of which only the totals are stored, without stacks.
     pub const STRIPPED_BY_SAMPLING: &str = "__sampled__";
-    /// Names the sampling rule under which a profile was kept, when only a share of the profiles is stored. Clients see it as an
-    /// annotation, not as a label.
+    /// Names the sampling rule under which a profile was kept. A sampling rule stores only a share of the pushed profiles. Clients see the
+    /// value as an annotation, not as a label.
     pub const SAMPLING_RULE: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
     pub const EMPTY_PROFILE_TYPE: &str = "__empty__";
-    /// The sample types that a client declares to be states (snapshots, such as memory in use), separated by colons, or `*` for all. Hidden
-    /// from clients.
+    /// Lists the sample types that a client declares to be snapshots, such as memory in use. The names are separated by colons, and `*`
+    /// means all types. Hidden from clients.
     pub const SNAPSHOT_SAMPLE_TYPES: &str = "__states__";
     /// `true` if the stacks of a series are estimates, because the profiler recorded only the costs between direct callers and callees.
     pub const ESTIMATED_STACKS: &str = "__estimated__";
-    /// Marks a series of [hourly sums](crate::hourly), which combine the profiles of many processes. The value is the time that those
-    /// profiles represent, in percent of the time that they measured. Hidden from clients.
+    /// Marks a series of [hourly sums](crate::hourly), each of which combines one hour of profiles from many processes. The value is a
+    /// weight in percent that compensates for gaps between those profiles. For example, it is 600 if they measured 10 of every 60 seconds.
+    /// Hidden from clients.
     pub const HOURLY_SUM_WEIGHT: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";

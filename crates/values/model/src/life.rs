@@ -10,8 +10,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::TenantId;
 
-/// One use of a tenant name, from the tenant's creation to its removal. It is displayed as `acme` for the first life, and as `acme@1` for
-/// the second.
+/// One use of a tenant name, from the tenant's creation to its removal. The first tenant named `acme` is displayed as `acme`. A tenant that
+/// reuses the name after a removal is displayed as `acme@1`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TenantLife {
     /// The tenant's name.
@@ -45,7 +45,7 @@ pub struct TenantLives(Arc<RwLock<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// The tenant names that have been removed at least once, each with its current life (the use of the name since the last removal).
+    /// For each tenant name that has been removed at least once, how often that has happened.
     later: HashMap<TenantId, LaterLife>,
     is_complete: bool,
 }
@@ -57,19 +57,21 @@ struct LaterLife {
 }
 
 impl TenantLives {
-    /// Returns the current life of a tenant name: its use since the last removal, if there was one. Store new data under this life.
+    /// Returns the tenant name together with the number of earlier tenants that had this name and were removed. Store new data under this
+    /// value.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
         TenantLife { tenant: tenant.clone(), number: self.current_life_number(tenant) }
     }
 
-    /// Returns the number of the [current](Self::current) life (use) of a tenant name. It is 0 if no tenant with this name has ever been
-    /// removed.
+    /// Returns how many earlier tenants had this name and were removed. It is the number in the result of [`current`](Self::current).
     pub fn current_life_number(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).number
     }
 
-    /// Counts the removals of this tenant name that this process has observed while running. Use the count as a key for state that is built
-    /// during startup. The life number is unsuitable for that, because it jumps when earlier removals are first loaded.
+    /// Counts how often a tenant with this name was removed while this process was running.
+    ///
+    /// Use the count as a key for state that is built during startup. The number of all removals is unsuitable for that, because it jumps
+    /// when the removals from before the start are loaded.
     pub fn count_removals(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
@@ -81,7 +83,7 @@ impl TenantLives {
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
     }
 
-    /// Records the number of a tenant name's current life, which is how many tenants with this name have been removed.
+    /// Records how many earlier tenants had this name and were removed.
     pub fn set_life_number(&self, tenant: &TenantId, number: u64) {
         if self.current_life_number(tenant) != number {
             let Known { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -90,8 +92,8 @@ impl TenantLives {
         }
     }
 
-    /// Records that the removals from before this process started have been loaded. From now on, each change of a name's life number counts
-    /// as a newly observed removal.
+    /// Records that the tenant removals from before this process started have been loaded. From now on, each change in a tenant name's
+    /// number of removals counts as a newly observed removal.
     pub fn mark_initial_load_done(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }

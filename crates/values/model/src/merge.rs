@@ -37,8 +37,8 @@ pub const PPROF_MERGE_MEMORY_FACTOR: usize = 6;
 #[derive(Debug)]
 pub struct QueryResultMerger<P> {
     result: PartialResult,
-    /// The sum of the pprof profiles, created when a second profile arrives. The first one stays encoded in `result`, because it is often
-    /// the only one.
+    /// The sum of the pprof profiles. It is created only when a second profile arrives. Until then the first profile stays encoded in
+    /// `result`, because many queries get only one.
     profiles: Option<P>,
     stats: QueryStats,
     bounds: ResultSizeLimits,
@@ -51,15 +51,15 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     }
 
     /// Like [`new`](Self::new), but the caller sets the size limits of the result.
-    pub fn with_size_limits(query: &PartialQuery, bounds: ResultSizeLimits) -> Self {
+    pub fn with_size_limits(query: &PartialQuery, size_limits: ResultSizeLimits) -> Self {
         let result = match query {
             PartialQuery::Functions(query) => PartialResult::Functions(FunctionSearchResult::with_occurrence_limit(
                 query.limit,
-                bounds.function_occurrences,
+                size_limits.function_occurrences,
             )),
             other => PartialResult::empty(other),
         };
-        Self { result, profiles: None, stats: QueryStats::default(), bounds }
+        Self { result, profiles: None, stats: QueryStats::default(), bounds: size_limits }
     }
 
     /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` if the result
@@ -112,14 +112,14 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
         match self.result {
             PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PPROF_MERGE_MEMORY_FACTOR,
             PartialResult::FunctionSums(_) => sum,
-            // The largest partial result becomes the merged result, so it needs no new memory. Count only half of the others, because they
-            // mostly repeat its entries and are freed one by one.
+            // The largest partial result is reused as the merged result, so it needs no new memory. Count only half the size of the other
+            // partial results. They mostly repeat entries of the largest, and each is freed once it is merged.
             _ => (sum - largest) / 2,
         }
     }
 
-    /// Whether merging these partial results is cheap enough to do on an I/O thread. They must be few and small, and the result so far must
-    /// be small too. Sets of unmerged trees may be large, as long as adding them only moves the trees.
+    /// Whether merging these partial results is cheap enough to do on an I/O thread. That requires at most four small partial results, and
+    /// a small result so far. Sets of call trees may be large, if merging the sets only moves their trees.
     pub fn is_cheap_to_add(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
@@ -130,8 +130,8 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     }
 
     /// Records data that could not be read and is missing from the result.
-    pub fn record_excluded_data(&mut self, note: String) {
-        self.stats.merge(QueryStats { excluded: vec![note], ..QueryStats::default() });
+    pub fn record_excluded_data(&mut self, description: String) {
+        self.stats.merge(QueryStats { excluded: vec![description], ..QueryStats::default() });
     }
 
     /// Returns the merged result. It is either the final result of the query, or a partial result that another merger will receive.

@@ -60,7 +60,7 @@ impl SampleLabelNames {
     }
 }
 
-/// Inclusive ranges of the times of pushes in milliseconds, ascending and disjoint.
+/// Time ranges in which profiles were pushed, as inclusive `(start, end)` pairs in milliseconds. They are sorted and do not overlap.
 pub type PushTimeRangesMs = Vec<(i64, i64)>;
 
 /// Restricts a query to certain processes, and for each of them to the profiles that it pushed within certain time ranges.
@@ -68,8 +68,8 @@ pub type PushTimeRangesMs = Vec<(i64, i64)>;
 pub struct ProcessFilter {
     /// The labels that are known to describe individual samples. They are removed from the labels of a series to identify its process.
     pub sample_labels: SampleLabelNames,
-    /// For each selected process, the time ranges of the pushes to include. The key is the process's [`fingerprint_process`], a hash that is far
-    /// smaller than its labels.
+    /// For each selected process, the time ranges of the pushes to include. The key is a hash of the process's labels, from
+    /// [`fingerprint_process`], because the hash is far smaller than the labels.
     pub ranges: BTreeMap<u64, PushTimeRangesMs>,
 }
 
@@ -95,8 +95,10 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
     hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint_part)
 }
 
-/// Returns the hash that the tenant label contributes to a process's [`fingerprint_process`]. Series on other servers have no tenant label. A
-/// querier therefore removes this part from each fingerprint, by XOR, before it sends them a process filter.
+/// Returns the hash of a tenant name, which [`fingerprint_process`] combines with the hash of a process's other labels by XOR.
+///
+/// Series on ingesters and store-gateways have no tenant label. A querier therefore removes the tenant's hash from each fingerprint before
+/// it sends a process filter to those servers.
 pub fn tenant_fingerprint_part(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }

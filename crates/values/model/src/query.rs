@@ -31,20 +31,22 @@ pub struct GoPgoOptions {
     pub aggregate_callees: bool,
 }
 
-/// A query to one holder of profiles, such as an ingester or a store-gateway. Its result covers only that holder's data, and is merged with
-/// the results of the others.
+/// A query to one component that stores profiles, such as an ingester or a store-gateway. The result covers only that component's data. The
+/// querier merges the results of all components.
 #[derive(Clone, Debug)]
 pub enum PartialQuery {
     /// Names of labels on matching series.
     LabelNames(Selection),
-    /// Values of one label on matching series. `ProfileTypes` uses this with `__profile_type__`.
+    /// Requests the values of one label on the matching series. The API method `ProfileTypes` uses this query for the label
+    /// `__profile_type__`.
     LabelValues {
         /// The series to search.
         selection: Selection,
         /// The label's name.
         name: String,
     },
-    /// Distinct label sets of matching series, reduced to `label_names` unless that is empty. Empty sets are left out.
+    /// Requests the distinct label sets of the matching series. If `label_names` is not empty, each set is reduced to those labels. Empty
+    /// sets are left out.
     Series {
         /// The series to search.
         selection: Selection,
@@ -65,7 +67,7 @@ pub enum PartialQuery {
         selection: Selection,
         /// The samples to count.
         filter: SampleFilter,
-        /// Which tree nodes the response must include if it comes from another process.
+        /// Says which tree nodes a remote server must include in its response.
         demand: TopKRequest,
     },
     /// Reads the same samples as `Tree`, but returns the self value and the total of each function instead of a tree.
@@ -77,34 +79,35 @@ pub enum PartialQuery {
         /// The functions to list.
         functions: FunctionSelector,
     },
-    /// A merged pprof with one sample type.
+    /// Requests the selected profiles, merged into one pprof profile with one sample type.
     Pprof {
         /// The profiles to read.
         selection: Selection,
         /// The samples to count. `call_site` is ignored when `go_pgo` is set.
         filter: SampleFilter,
-        /// How to trim the stacks for PGO, if at all.
+        /// How to trim the stacks for Go's profile-guided optimisation (PGO). `None` leaves them unchanged.
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
         /// the rest with a placeholder.
         shown: Option<Arc<LocalTopK>>,
     },
-    /// Totals over time.
+    /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
     /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
     Coverage(PushCoverageQuery),
-    /// Totals by function over time.
+    /// Requests the self value and the total of each selected function over time.
     FunctionSeries(FunctionSeriesQuery),
-    /// Functions that match a name, and the services that run them.
+    /// Requests the functions whose names match a pattern, and the services that run them.
     Functions(FunctionSearchQuery),
     /// Requests the time and the value of each profile or span, for a heatmap.
     Heatmap(HeatmapQuery),
-    /// Requests the times of the first and last profile. If it is cheaper, the responder may apply the selection only approximately.
+    /// Requests the times of the first and the last selected profile. The responding server may apply the selection only approximately, if
+    /// that is cheaper.
     TimeSpan(Selection),
 }
 
 impl PartialQuery {
-    /// The selection, which every kind of query has.
+    /// Returns the profile type, label selector and time range that the query selects. Every kind of query has them.
     pub fn selection(&self) -> &Selection {
         match self {
             Self::LabelNames(selection)
@@ -168,11 +171,11 @@ impl PartialQuery {
         }
     }
 
-    /// Lowers the size in bytes up to which another process may send its complete trees instead of only their heaviest nodes. `limit`
-    /// receives the current maximum and returns the new one. Other kinds of query are unchanged.
-    pub fn limit_complete_tree_bytes(&mut self, limit: impl FnOnce(usize) -> usize) {
+    /// Lowers the size limit up to which a remote server may send its complete call trees, instead of only their heaviest nodes.
+    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `TreeSet` are unchanged.
+    pub fn limit_complete_tree_bytes(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: TopKRequest { whole: Some(whole), .. }, .. } = self {
-            whole.bytes_max = whole.bytes_max.min(limit(whole.bytes_max));
+            whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
         }
     }
 
@@ -376,8 +379,8 @@ pub struct QueryStats {
     /// The blocks and log segments that were left out because they are damaged or missing, each with the reason. Empty if the result is
     /// complete.
     pub excluded: Vec<String>,
-    /// The newest ring epoch (the version of the cluster's member list) that any responder has seen, or 0 if none reported one. If the
-    /// caller's epoch is older, it may have left servers out of the query.
+    /// The newest version of the cluster's member list, called the ring epoch, that any responding server has seen. It is 0 if no server
+    /// reported one. If the caller used an older member list, it may have left servers out of the query.
     pub ring_epoch: u64,
 }
 

@@ -24,7 +24,7 @@ const STATIC_RULES_MAX: usize = 1000;
 /// prefix.
 const STATIC_ID: &str = "static-";
 
-/// The label name of a pseudo-matcher that chooses what a rule records, such as a sum or an average (see [`RecordedAggregation`]).
+/// The label name of a pseudo-matcher that chooses what a recording rule records, such as a sum or an average. See [`RecordedAggregation`].
 ///
 /// The choice is a matcher and not a field, because older releases and existing clients preserve matchers when they rewrite a rule. An
 /// older release treats it as an ordinary matcher, which selects no series. The rule then records nothing, instead of wrongly recording a
@@ -98,8 +98,8 @@ impl RecordedAggregation {
                 )));
             }
         };
-        // Only snapshots, such as memory in use, can be averaged. Reject here only the types that certainly add up over time. A client can
-        // declare any other type to be a snapshot, which becomes known only when the rule is evaluated.
+        // Only snapshots, such as memory in use, can be averaged. Reject only the profile types that certainly are not snapshots, such as
+        // CPU time. A client can declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_snapshot_type(&profile_type.to_string()) {
             return Err(Self::cannot_average_error(profile_type));
@@ -216,13 +216,13 @@ impl RecordingRuleSpec {
         Ok(RecordingRuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
 
-    /// Returns the labels of one series that the rule writes. `group` has an optional value for each name in `group_by`. `tenant` is the
+    /// Returns the labels of one series that the rule writes. `group_by_values` has an optional value for each name in `group_by`. `tenant_label` is the
     /// name and value of a label that identifies the tenant, if one is wanted.
-    pub fn output_labels(&self, group: &[Option<String>], tenant: Option<(&str, &str)>) -> BTreeMap<String, String> {
+    pub fn output_labels(&self, group_by_values: &[Option<String>], tenant_label: Option<(&str, &str)>) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
-        let grouped = self.group_by.iter().zip(group);
+        let grouped = self.group_by.iter().zip(group_by_values);
         labels.extend(grouped.filter_map(|(name, value)| Some((output_label_name(name), value.clone()?))));
-        labels.extend(tenant.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        labels.extend(tenant_label.map(|(name, value)| (name.to_owned(), value.to_owned())));
         labels.insert(label_name::NAME.to_owned(), self.metric_name.clone());
         labels
     }

@@ -20,7 +20,7 @@ pub struct RelabelConfig {
     pub separator: String,
     /// An RE2 expression that must match the whole joined text.
     pub regex: String,
-    /// Divisor of `hashmod`.
+    /// The action `hashmod` divides the hash of the label values by this number, and writes the remainder.
     #[serde(skip_serializing_if = "is_zero")]
     pub modulus: u64,
     /// The label to write. For `replace`, it may refer to capture groups (`$1`).
@@ -145,10 +145,10 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
     use RelabelAction::{DropEqual, HashMod, KeepEqual, LabelMap, Lowercase, Replace, Uppercase};
     match config.action {
         Replace | Lowercase | Uppercase | HashMod | KeepEqual | DropEqual if config.target_label.is_empty() => {
-            Err("target_label is missing")
+            Err("target_label is missing, but the action of this relabel rule requires it")
         }
-        HashMod if config.modulus == 0 => Err("modulus is missing or 0"),
-        LabelMap if config.replacement.is_empty() => Err("replacement is empty, but the action labelmap requires it"),
+        HashMod if config.modulus == 0 => Err("modulus is missing or 0, but the relabel action hashmod requires a positive modulus"),
+        LabelMap if config.replacement.is_empty() => Err("replacement is empty, but the relabel action labelmap requires it"),
         _ => Ok(()),
     }
 }
@@ -325,12 +325,12 @@ mod tests {
                 .unwrap_err()
                 .to_string()
         };
-        assert_eq!(told(RelabelConfig::default()), "rule 2: target_label is missing");
+        assert_eq!(told(RelabelConfig::default()), "rule 2: target_label is missing, but the action of this relabel rule requires it");
         let hashed = rule(|rule| {
             rule.action = RelabelAction::HashMod;
             rule.target_label = "a".to_owned();
         });
-        assert_eq!(told(hashed), "rule 2: modulus is missing or 0");
+        assert_eq!(told(hashed), "rule 2: modulus is missing or 0, but the relabel action hashmod requires a positive modulus");
         assert!(
             told(rule(|rule| {
                 rule.action = RelabelAction::LabelDrop;

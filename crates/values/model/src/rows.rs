@@ -25,11 +25,11 @@ pub struct ProfileRow {
 /// All rows of one series. Profiles are sorted by (time, id), and the samples of each profile by stack.
 #[derive(Clone, Debug, Default)]
 pub struct SeriesRows {
-    /// All labels, including those of the sample type.
+    /// All labels of the series, including those that name its sample type and unit.
     pub labels: Labels,
     /// The profiles, whose sample ranges index the columns below.
     pub profiles: Vec<ProfileRow>,
-    /// The stack id of each sample. It refers to the symbol table of the partition (the data of one service in one block or ingester).
+    /// The stack id of each sample. It refers to the symbol table of this series' service, in the same block or ingester.
     pub stacks: Vec<u32>,
     /// Value of each sample.
     pub values: Vec<i64>,
@@ -39,10 +39,10 @@ pub struct SeriesRows {
     pub traces: Vec<[u8; 16]>,
 }
 
-/// The labels and the time range of one series in a partition (the data of one service in one block or ingester).
+/// The labels and the time range of one series within one block or ingester.
 #[derive(Clone, Debug)]
 pub struct SeriesEntry {
-    /// All labels, including those of the sample type.
+    /// All labels of the series, including those that name its sample type and unit.
     pub labels: Labels,
     /// Time of the earliest profile.
     pub min_time: TimestampNs,
@@ -53,23 +53,23 @@ pub struct SeriesEntry {
 /// Selects which optional sample columns to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleColumns {
-    /// Read span ids.
+    /// Whether to read the span id of each sample.
     pub spans: bool,
-    /// Read trace ids.
+    /// Whether to read the trace id of each sample.
     pub traces: bool,
 }
 
 /// The samples of some profiles of one series. A profile is never split across batches.
 #[derive(Clone, Copy, Debug)]
 pub struct SampleBatch<'a> {
-    /// The index of the series in its partition (the data of one service in one block or ingester).
+    /// The index of the series among those of its service, in the same block or ingester.
     pub series: u32,
     /// The profiles; their sample ranges index the slices below.
     pub profiles: &'a [ProfileRow],
     /// The stack id of each sample.
     pub stacks: &'a [u32],
-    /// The real value of each sample. If storage divided the values of the series by a common factor, they have already been multiplied by
-    /// it again.
+    /// The original value of each sample. Storage may divide the values of a series by a common factor to save space, but that has already
+    /// been undone here.
     pub values: &'a [i64],
     /// Span ids. Empty if they were not requested or no sample has one.
     pub spans: &'a [u64],

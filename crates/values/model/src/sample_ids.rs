@@ -18,9 +18,9 @@ pub enum SampleIdLabel {
     Span,
     /// `trace_id`: 32 hex digits.
     Trace,
-    /// `profile_id`: the name of `span_id` in older SDKs. In a selector, it can also be the UUID of a stored profile.
+    /// The label `profile_id`, in which older SDKs send the span id. In a selector, its value can also be the UUID of a stored profile.
     Profile,
-    /// `span id` of dd-trace: the span's id in decimal.
+    /// The label `span id` of Datadog's tracers, which holds the span's id in decimal.
     DatadogSpan,
     /// The label `local root span id` of Datadog's tracers, in decimal. It identifies a request within one service, so it is stored as the
     /// sample's trace id.
@@ -107,7 +107,7 @@ fn decimal(text: &[u8]) -> Option<u64> {
 pub struct SampleIdMatcher {
     matcher: Matcher,
     label: SampleIdLabel,
-    /// The parsed value of a `=` or `!=` matcher, so that the id of each sample need not be formatted as text.
+    /// The id that a `=` or `!=` matcher compares with, in parsed form. It avoids formatting the id of each sample as text.
     id: Option<SampleIdValue>,
 }
 

@@ -11,7 +11,7 @@ use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
 /// Selects profiles by type, labels and time.
 #[derive(Clone, Debug)]
 pub struct Selection {
-    /// Restricts series to this type (label `__profile_type__`); `None` only in label queries.
+    /// If set, selects only the series of this profile type. Queries that need no profile type, such as label queries, may leave it `None`.
     pub profile_type: Option<ProfileType>,
     /// Restricts series by labels.
     pub selector: Selector,
@@ -32,15 +32,15 @@ pub struct SampleFilter {
     pub trace_ids: Vec<[u8; 16]>,
     /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
-    /// Keeps only the pushes of certain processes at certain times. Older releases silently ignore this filter. Set it only after all
-    /// servers have answered a coverage query (the list of each process's pushes), which shows that they are new enough.
+    /// Keeps only the pushes of certain processes at certain times. Older releases silently ignore this filter, so set it only if all
+    /// servers are new enough. A server is new enough if it has answered a `PushCoverageQuery`, which lists the pushes of each process.
     pub processes: Option<Arc<ProcessFilter>>,
-    /// Keeps only the profiles in this time range. Only queries for the values of functions over time use it, because their first and last
-    /// time bucket can extend beyond the requested range.
+    /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
+    /// first and last time bucket can extend beyond the requested range.
     pub within: Option<TimeRange>,
     /// Patterns for functions to remove from the leaf end of each stack. The patterns are tried in order, and the first that leaves at
-    /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for trees and for
-    /// functions over time use them.
+    /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for call trees and for
+    /// function values over time use this field.
     pub leaf_skips: Vec<FunctionRegex>,
     /// A hint for tree queries that the caller needs only the stacks that pass through this function. Older releases ignore it and send all
     /// stacks.
@@ -62,7 +62,7 @@ impl SampleFilter {
     }
 }
 
-/// The last point of the grid `start, start+step, …` that is not after the end of the range.
+/// Returns the timestamp of the last point of a time series. Points are `step_ms` apart, from the start of `range` to at most its end.
 pub(crate) fn last_point(range: TimeRange, step_ms: i64) -> TimestampMs {
     let start = range.start().0;
     let end = range.end().0;

@@ -4,8 +4,9 @@
 use crate::query::PartialQuery;
 use crate::{Labels, ProfileType, label_name};
 
-/// Returns the label names that the query lists, if the query can be answered from the list of services and their profile types alone. Such
-/// a query has no matchers and no profile type. Each label that it lists must follow from a service name and a profile type id.
+/// Returns the label names that a label query requests, if a list of services and their profile types is enough to answer it. That is so if
+/// the query has no matchers and no profile type. In addition, each requested label must be derivable from a service name and a profile
+/// type id.
 pub fn labels_answerable_from_metadata(query: &PartialQuery) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_PRIVATE};
     let (selection, names) = match query {
@@ -20,8 +21,8 @@ pub fn labels_answerable_from_metadata(query: &PartialQuery) -> Option<&[String]
     (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
 }
 
-/// Derives labels from a service name and a profile type id, and returns those that are listed in `names`.
-pub fn derive_labels(service: &str, type_id: &str, names: &[String]) -> Labels {
+/// Derives labels from a service name and a profile type id, and returns those that are listed in `label_names`.
+pub fn derive_labels(service: &str, type_id: &str, label_names: &[String]) -> Labels {
     let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_PRIVATE].map(|name| (name, service));
     let parts = ProfileType::parse(type_id).ok();
     let named = parts.iter().flat_map(|parts| {
@@ -32,5 +33,5 @@ pub fn derive_labels(service: &str, type_id: &str, names: &[String]) -> Labels {
             (label_name::SAMPLE_UNIT, parts.sample_unit.as_str()),
         ]
     });
-    Labels::from_pairs(service.into_iter().chain(named).filter(|(name, _)| names.iter().any(|wanted| wanted == name)))
+    Labels::from_pairs(service.into_iter().chain(named).filter(|(name, _)| label_names.iter().any(|wanted| wanted == name)))
 }

@@ -69,8 +69,8 @@ pub struct StackFilter {
     pub is_own_only: bool,
     /// Whether one frame of the result represents a function, a package, a file or a source line.
     pub granularity: FrameGranularity,
-    /// For each service, the tenant's settings that reclassify functions as the service's own code or as library code. The querier adds
-    /// them, so they are not part of the filter's text form.
+    /// For each service, the tenant's rules that say which functions the service's authors wrote and which are library code. The querier
+    /// adds these rules from the tenant's settings, so they are not part of the filter's text form.
     pub corrections: BTreeMap<String, Self>,
     /// The names of the labels to keep on the samples of a pprof export, or `*` for all. They are not part of the filter's text form.
     pub labels: Vec<String>,

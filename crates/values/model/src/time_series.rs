@@ -12,43 +12,44 @@ pub enum ExemplarKind {
     /// No exemplars.
     #[default]
     None,
-    /// The highest-value profile of each point.
+    /// Each point has one exemplar: the profile with the highest value in the point's time bucket.
     Individual,
 }
 
 /// A validated time series query.
 #[derive(Clone, Debug)]
 pub struct TimeSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested `[start, end]`. The first bucket ends at `start`, so the query also reads
-    /// the `step_ms` before it.
+    /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
+    /// query also reads the `step_ms` milliseconds before the range.
     pub selection: Selection,
     /// The samples to count. Time series use only the filter's fields `call_site` and `stacks`, and ignore the others.
     pub filter: SampleFilter,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
-    /// Bucket width in milliseconds, at least 1. Buckets are `(t-step, t]` for `t = start, start+step, …` up to `end`.
+    /// The width of a time bucket in milliseconds, at least 1. The first bucket ends at the start of the time range, and no bucket ends
+    /// after the range. A bucket includes its end time, but not its start time.
     pub step_ms: i64,
     /// The exemplars to return.
     pub exemplars: ExemplarKind,
 }
 
 impl TimeSeriesQuery {
-    /// Returns the timestamp of the last point: the last of `start, start+step, …` that is not after `end`. Profiles after that timestamp
-    /// are not counted.
+    /// Returns the timestamp of the last point. Points are `step_ms` apart, from the start of the time range to at most its end. Profiles
+    /// after the last point are not counted.
     pub fn last_point_time(&self) -> TimestampMs {
         last_point(self.selection.range, self.step_ms)
     }
 }
 
-/// A profile that may become the exemplar of a point, which is the profile with the highest value. When partial results are merged, the
-/// values of entries with the same profile id are summed.
+/// A profile that may become the exemplar of a point in a time series. The profile with the highest value is chosen. When partial results
+/// are merged, the values of candidates with the same profile id are summed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExemplarCandidate {
     /// When the profile was taken.
     pub timestamp: TimestampMs,
     /// The profile's id.
     pub profile_id: ProfileId,
-    /// The sum of the profile's values in the series that have this point's group-by label values.
+    /// The sum of the profile's sample values. Only samples with the group-by label values of this time series count.
     pub value: i64,
     /// The labels that all series of the profile share, except the group-by labels.
     pub labels: Labels,
@@ -59,7 +60,7 @@ pub struct ExemplarCandidate {
 pub struct PartialPoint {
     /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
-    /// Wrapping sum of profile totals.
+    /// The sum of the totals of all profiles in the time bucket. It wraps on overflow.
     pub sum: i64,
     /// The number of profiles in the sum. A query with the aggregation `AVERAGE` divides the sum by it.
     pub profiles: u64,
@@ -116,8 +117,8 @@ fn by_time(left: &PartialPoint, right: &PartialPoint) -> Ordering {
     left.timestamp.cmp(&right.timestamp)
 }
 
-/// Splits a partial result into pieces that are each sorted, as merging requires. It is normally sorted already, and is returned as one
-/// piece. Otherwise each point becomes a piece.
+/// Splits a partial result into sorted pieces, because merging requires sorted input. A partial result is normally sorted already, and is
+/// then returned as one piece. Otherwise each point becomes a separate piece.
 fn sorted_parts(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
     let is_sorted = part.is_sorted_by(|series, next| series.group < next.group)
         && part.iter().all(|series| series.points.is_sorted_by(|point, next| point.timestamp < next.timestamp));

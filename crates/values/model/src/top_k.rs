@@ -51,23 +51,23 @@ pub use self::whole::{CompleteTreeConditions, QuerierCachedTries};
 #[derive(Clone, Debug, Default)]
 pub struct TreeSet {
     trees: Vec<SourceTree>,
-    /// The bytes of memory for `trees`, as the sum of the [estimate](Self::weigh) for each tree.
+    /// The [estimated](Self::weigh) memory of all trees in `trees`, in bytes.
     bytes: usize,
-    /// One tree that holds the sum of all trees that are not kept apart. These either exceeded the memory limit for unmerged trees, or
-    /// arrived already merged.
+    /// The sum of all trees that are not stored separately in `trees`. A tree is added here if it arrived already merged, or if it would
+    /// exceed the memory limit for unmerged trees.
     merged: Tree,
     /// The querier's request, which says which nodes must be included when these trees are sent to another process.
     demand: TopKRequest,
 }
 
 impl TreeSet {
-    /// Creates an empty set of trees. `demand` says which nodes the querier needs.
-    pub fn new(demand: TopKRequest) -> Self {
-        Self { demand, ..Self::default() }
+    /// Creates an empty set of call trees. `requested_nodes` says which nodes the querier needs.
+    pub fn new(requested_nodes: TopKRequest) -> Self {
+        Self { demand: requested_nodes, ..Self::default() }
     }
 
-    /// Returns the bytes of memory for the trees. It excludes call tries (the paths without values) whose memory is already charged to a
-    /// cache. If the querier needs all nodes, it includes the memory that merging the trees may need.
+    /// Returns the memory of the trees in bytes. The paths of a tree, called its call trie, do not count if a cache already accounts for
+    /// them. If the querier needs all nodes, the result includes the memory that merging the trees may need.
     pub fn memory_bytes(&self) -> usize {
         self.bytes + self.merged.memory_bytes()
     }
@@ -77,7 +77,8 @@ impl TreeSet {
         self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// Returns the bytes of memory for the trees, excluding all [call tries](Self::call_tries), which hold the paths of the unmerged trees.
+    /// Returns the memory of the trees in bytes, without their [call tries](Self::call_tries). A call trie holds the paths of an unmerged
+    /// tree.
     pub fn memory_bytes_without_tries(&self) -> usize {
         self.trees.iter().map(SourceTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
     }
@@ -91,7 +92,7 @@ impl TreeSet {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
 
-    /// Lists the call trie (the paths without values) of each tree that has not been merged.
+    /// Lists the call trie of each unmerged tree. A call trie holds the tree's paths, without values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(SourceTree::trie)
     }
@@ -104,14 +105,14 @@ impl TreeSet {
         }
     }
 
-    /// Like [`add`](Self::add), but if the unmerged trees would then need more than `bytes_max`, the new tree is merged by function name.
-    /// That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the trees beyond the
-    /// limit cost time to merge.
+    /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `bytes_max`. If the new tree does not fit, it is merged
+    /// by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the
+    /// trees beyond the limit cost time to merge.
     pub fn add_within_memory_limit(&mut self, mut tree: SourceTree, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
-        // Two kinds of tree are never merged. A tree with only a server's heaviest nodes has an upper bound for the omitted nodes, which
-        // merging would lose. A complete tree from another process needs no merging, because it was sent only if it fits the querier's
-        // memory limit.
+        // Two kinds of tree are not merged here. One is a tree that a server has truncated to its heaviest nodes. Merging would lose its
+        // upper bound for the omitted nodes. The other is a complete tree from another server, unless the querier needs all nodes. The
+        // server sent that tree only because it fits the querier's memory limit.
         let stays_apart =
             tree.bound() > 0 || (tree.trie().is_from_other_process() && !self.demand.requests_all_nodes());
         if !stays_apart && self.weigh(&tree) > room {
@@ -123,11 +124,11 @@ impl TreeSet {
         self.add(tree);
     }
 
-    /// Returns a copy of this cached set of trees for a new query, which needs the nodes in `demand`. Each copied tree [holds on
-    /// to](SourceTree::with_cache_entry) `cache_entry`, the cache entry to which its memory is charged.
+    /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. The memory of the trees is
+    /// accounted to `cache_entry`, so each copied tree [keeps a reference](SourceTree::with_cache_entry) to that entry.
     #[must_use]
-    pub fn clone_from_cache(&self, demand: TopKRequest, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
-        let mut shared = Self { merged: self.merged.clone(), ..Self::new(demand) };
+    pub fn clone_from_cache(&self, requested_nodes: TopKRequest, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
+        let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };
         self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(cache_entry))));
         shared
     }
@@ -143,12 +144,12 @@ impl TreeSet {
         }
     }
 
-    /// Adds all trees of another set. A tree is merged by function name if keeping it apart would take the memory of the unmerged trees
-    /// above `bytes_max`.
-    pub fn append(&mut self, other: Self, bytes_max: usize) {
+    /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `unmerged_bytes_max`. A tree that does not
+    /// fit is merged by function name.
+    pub fn append(&mut self, other: Self, unmerged_bytes_max: usize) {
         self.add_merged(other.merged);
         for tree in other.trees {
-            self.add_within_memory_limit(tree, bytes_max);
+            self.add_within_memory_limit(tree, unmerged_bytes_max);
         }
     }
 
@@ -201,7 +202,8 @@ impl TreeSet {
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn estimate_search_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to the form of the other trees, which needs a copy and scratch arrays.
+        // The search first converts `self.merged` to a `SourceTree`, like the other trees. That needs a copy of the tree and temporary
+        // arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 

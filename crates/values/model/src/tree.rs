@@ -36,8 +36,8 @@ pub const ROOT_NODE: u32 = 0;
 pub struct Tree {
     nodes: Vec<Node>,
     names: NameInterner,
-    /// Finds the index of a node by its parent and name. Most nodes are stored directly after their parent, and need no entry because that
-    /// position is checked first.
+    /// A hash table that finds a node's index by its parent and name. Most nodes are stored directly after their parent. Those nodes need
+    /// no entry, because a lookup checks that position first.
     children: HashTable<u32>,
     hasher: foldhash::fast::RandomState,
 }
@@ -51,7 +51,7 @@ struct Node {
 
 /// Why bytes could not be decoded as a tree.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("malformed tree at byte {at}: {what}")]
+#[error("the encoded call tree is malformed at byte {at}: {what}")]
 pub struct TreeDecodeError {
     /// The byte offset at which decoding stopped.
     pub at: usize,
@@ -91,8 +91,8 @@ impl Tree {
         Self::default()
     }
 
-    /// Builds a tree without values from distinct nodes `(parent, name)`, whose name ids are below `name_count`. It skips the lookup
-    /// indexes, so nothing may be added to the tree afterwards.
+    /// Builds a tree without values from distinct nodes `(parent, name id)`. All name ids must be below `name_count`. The hash tables for
+    /// lookups are not built, so nothing may be added to the tree afterwards.
     pub(crate) fn from_paths<'a>(nodes: &[(u32, u32)], name_count: usize, text: impl Fn(u32) -> &'a str) -> Self {
         let mut tree = Self::default();
         let mut names = vec![None; name_count];
@@ -157,11 +157,11 @@ impl Tree {
         }
     }
 
-    /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text` only once per name.
+    /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text_of_name_id` only once per name.
     pub fn merge_nodes_with_name_ids<'a>(
         &mut self,
         nodes: impl Iterator<Item = (u32, u32, u32, i64)>,
-        mut text: impl FnMut(u32) -> &'a str,
+        mut text_of_name_id: impl FnMut(u32) -> &'a str,
     ) {
         let mut own = IdMap::default();
         let mut names = IdMap::default();
@@ -169,7 +169,7 @@ impl Tree {
         for (id, parent, their_name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };
             let name = names.get(their_name).unwrap_or_else(|| {
-                let name = self.names.intern(text(their_name));
+                let name = self.names.intern(text_of_name_id(their_name));
                 names.set(their_name, name);
                 name
             });
@@ -309,11 +309,12 @@ impl Tree {
     }
 
     /// The text of a name id.
-    pub fn name_text(&self, name: u32) -> &str {
-        self.names.get(name)
+    pub fn name_text(&self, name_id: u32) -> &str {
+        self.names.get(name_id)
     }
 
-    /// Returns a node's name together with the small id by which drawing code looks it up. The root has an empty name and a reserved id.
+    /// Returns a node's name, together with a small id that lets the flame graph layout look up the name without hashing. The root has an
+    /// empty name and a reserved id.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
         match node {
             ROOT_NODE => Label::ROOT,

@@ -35,12 +35,12 @@ enum NamePart {
     Label(String),
 }
 
-/// A group that a series belongs to.
+/// A usage group that a series belongs to. A usage group attributes pushed profiles to an owner, such as a team.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UsageGroup {
     /// The name with its placeholders filled in.
     pub name: String,
-    /// The configured name, if it has placeholders.
+    /// The group's name as configured, if it contains placeholders such as `${labels.team}`.
     template: Option<String>,
 }
 
@@ -82,7 +82,8 @@ impl UsageGroups {
         self.groups.iter().map(|group| (group.name.clone(), group.selector.to_string())).collect()
     }
 
-    /// Returns the usage groups that a series belongs to. Unlike in queries, a matcher never matches a missing label.
+    /// Returns the usage groups that a series belongs to. A matcher in a group's selector fails if the series lacks the label. Queries
+    /// differ, because they treat a missing label as empty.
     pub fn groups_of_series(&self, labels: &[(String, String)]) -> Vec<UsageGroup> {
         let value = |name: &str| labels.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
         let belongs = |group: &&Group| {

@@ -15,7 +15,8 @@ pub struct MergedProfileTiming {
 }
 
 impl MergedProfileTiming {
-    /// Extends the time span and period to include `other`.
+    /// Combines the timing of further profiles with this one. It keeps the earliest start and the longest period, and adds up the
+    /// durations.
     pub fn add(&mut self, other: Self) {
         if self.time_nanos == 0 || (other.time_nanos != 0 && other.time_nanos < self.time_nanos) {
             self.time_nanos = other.time_nanos;

@@ -39,8 +39,8 @@ pub struct ProfileStats {
     pub time_nanos: i64,
 }
 
-/// The string data and content hash of a profile that was converted from another format to [`ProfileTables`]. They replace the bytes of a
-/// pprof message, which such a profile does not have.
+/// The strings and the content hash of a profile that was converted from another format to [`ProfileTables`]. For a pprof profile, the
+/// bytes of its message serve both purposes.
 #[derive(Debug)]
 struct TableContent {
     texts: Vec<u8>,
@@ -71,29 +71,29 @@ impl ProfileDecoder {
         Self::default()
     }
 
-    /// Decompresses (gzip or plain) and scans a profile of at most `limit` uncompressed bytes. A `limit` of 0 allows 4 GiB.
+    /// Decompresses (gzip or plain) and scans a profile of at most `uncompressed_bytes_max` uncompressed bytes. A `uncompressed_bytes_max` of 0 allows 4 GiB.
     ///
     /// # Errors
     /// If the profile is too large, the gzip stream is damaged, or the bytes are not a pprof message.
-    pub fn decode(&mut self, bytes: &[u8], limit: usize) -> Result<ProfileStats, DecodeError> {
+    pub fn decode(&mut self, bytes: &[u8], uncompressed_bytes_max: usize) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        let limit = if limit == 0 { u32::MAX as usize - 1 } else { limit };
-        let message = self.inflater.decompress(bytes, limit)?;
+        let uncompressed_bytes_max = if uncompressed_bytes_max == 0 { u32::MAX as usize - 1 } else { uncompressed_bytes_max };
+        let message = self.inflater.decompress(bytes, uncompressed_bytes_max)?;
         self.profile.scan(message).map_err(|error| error.with_detected_format(message))?;
         self.bytes = message.len();
         Ok(self.stats())
     }
 
-    /// Loads a profile that was converted from another format. `limit` bounds its estimated size as a pprof message; 0 = no limit.
+    /// Loads a profile that was converted from another format. `pprof_bytes_max` bounds its estimated size as a pprof message; 0 = no limit.
     ///
     /// # Errors
     /// If the profile is too large.
-    pub fn load_tables(&mut self, tables: ProfileTables, limit: usize) -> Result<ProfileStats, DecodeError> {
+    pub fn load_tables(&mut self, tables: ProfileTables, pprof_bytes_max: usize) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        if limit > 0 && tables.estimated_pprof_bytes() > limit {
-            return Err(DecodeError::TooLarge { limit });
+        if pprof_bytes_max > 0 && tables.estimated_pprof_bytes() > pprof_bytes_max {
+            return Err(DecodeError::TooLarge { limit: pprof_bytes_max });
         }
         self.bytes = tables.estimated_pprof_bytes();
         let content_hash = tables.content_hash().to_be_bytes();
@@ -136,8 +136,8 @@ impl ProfileDecoder {
         Ok(())
     }
 
-    /// Lists the JavaScript frames of a validated profile that a source map could resolve. An entry with an empty file name cannot be
-    /// resolved. It is included so that the replacements can later be matched to the frames by list position.
+    /// Lists the JavaScript frames of a validated profile that a source map could resolve. The list can contain entries with an empty file
+    /// name, which cannot be resolved. They are kept because replacements are later matched to frames by their position in the list.
     pub fn list_script_frames(&self, language: Language) -> Vec<ScriptFrame> {
         crate::script_frames::list(&self.profile, self.texts(), language)
     }
@@ -199,9 +199,9 @@ impl ProfileDecoder {
         self.profile.sample_types.iter().map(|t| (self.text(t.kind), self.text(t.unit)))
     }
 
-    /// Keeps only the value columns (sample types) whose entry in `keep` is true. Columns beyond the end of `keep` are kept too.
-    pub fn retain_sample_types(&mut self, keep: &[bool]) {
-        let is_kept = |column: usize| keep.get(column).copied().unwrap_or(true);
+    /// Keeps only the value columns (sample types) whose entry in `keep_by_column` is true. Columns beyond the end of `keep_by_column` are kept too.
+    pub fn retain_sample_types(&mut self, keep_by_column: &[bool]) {
+        let is_kept = |column: usize| keep_by_column.get(column).copied().unwrap_or(true);
         if (0..self.profile.sample_types.len()).all(is_kept) {
             return;
         }
@@ -234,7 +234,8 @@ impl ProfileDecoder {
         self.profile.values = sums;
     }
 
-    /// Applies `drop_frames`, drops empty samples, and merges equal ones (docs/compatibility/ingest.md#normalisation).
+    /// Removes the stack frames that the pprof field `drop_frames` names, drops empty samples, and merges equal samples
+    /// (docs/compatibility/ingest.md#normalisation).
     ///
     /// Returns the number of samples that remain. 0 means that the profile is empty, which is not an error.
     pub fn normalise(&mut self) -> usize {
@@ -260,8 +261,8 @@ impl ProfileDecoder {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
-    /// Writes one profile frame (the normalised form that is sent to an ingester) per distinct `service_name`, sorted by that name. Groups
-    /// of samples that were removed from `split` are skipped.
+    /// Writes one *profile frame* per distinct `service_name`, sorted by that name. A profile frame is the normalised form that is sent to
+    /// an ingester. Groups that the caller removed from `grouped_samples` are skipped.
     ///
     /// All profile frames get the same id, because an ingester identifies a profile by service and id together.
     ///
@@ -269,13 +270,13 @@ impl ProfileDecoder {
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
     pub fn into_profile_frames(
         &mut self,
-        split: &SamplesByLabels,
+        grouped_samples: &SamplesByLabels,
         id: ProfileId,
     ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let texts =
             StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
         let source = Source { profile: &self.profile, texts, normalised: &self.normalised };
-        self.writer.frames(&source, split, id)
+        self.writer.frames(&source, grouped_samples, id)
     }
 
     /// Runs all steps from pprof bytes to profile frames (the normalised form that is sent to ingesters). It applies no relabel rules and

@@ -53,7 +53,7 @@ pub enum DecodeError {
         at: usize,
     },
     /// The bytes were recognised as something else, such as an HTML page.
-    #[error("this is {0}, not a pprof profile; check the address that it was read from")]
+    #[error("this is {0}, not a pprof profile; check the address that the data was downloaded from")]
     Foreign(String),
     /// The message is valid protobuf, but its content is inconsistent. The text describes the problem.
     #[error("profile is malformed: {0}")]
@@ -76,18 +76,18 @@ pub enum DecodeError {
         "{}", describe_age(*time_ns, *now_ns, *older_s, *newer_s)
     )]
     NotInIngestionWindow {
-        /// The profile's time.
+        /// The profile's timestamp, in Unix nanoseconds.
         time_ns: i64,
-        /// The server's time.
+        /// The server's current time, in Unix nanoseconds.
         now_ns: i64,
-        /// `reject_older_than` in seconds.
+        /// The maximum age of a profile in seconds, from the limit `reject_older_than`.
         older_s: u64,
-        /// `reject_newer_than` in seconds.
+        /// How many seconds a profile may be in the future, from the limit `reject_newer_than`.
         newer_s: u64,
     },
     /// More samples than allowed.
     #[error(
-        "profile has {samples} samples, the limit is {limit} (max_profile_stacktrace_samples); send shorter profiles or raise it"
+        "profile has {samples} samples, the limit is {limit} (max_profile_stacktrace_samples); send shorter profiles or raise the limit"
     )]
     TooManySamples {
         /// Number of samples in the profile.
@@ -107,7 +107,7 @@ pub enum DecodeError {
     },
     /// The labels of all series of the profile are too large together.
     #[error(
-        "the series of the profile have more than {} MiB of labels together; drop the sample label with the most values", limit >> 20
+        "the series of the profile have more than {} MiB of labels together, which is the limit; drop the sample label with the most values", limit >> 20
     )]
     TooManyLabelBytes {
         /// The limit in bytes.
@@ -117,8 +117,8 @@ pub enum DecodeError {
     /// it.
     #[error("some samples of the profile have no label service_name; check that no relabel rule removes it")]
     NoServiceName,
-    /// The named table has more entries than a 32-bit index can address.
-    #[error("profile is too large: its number of {0} does not fit into 32 bits")]
+    /// The profile has more items than a 32-bit index can address. The text says which kind of item, such as `lines`.
+    #[error("profile is too large: its number of {0} does not fit into 32 bits; send smaller profiles")]
     TooMany(&'static str),
 }
 

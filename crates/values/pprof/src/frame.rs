@@ -133,8 +133,8 @@ pub struct Line {
 pub struct Location {
     /// Index into [`ProfileFrame::mappings`].
     pub mapping: u32,
-    /// The address, or 0 if it is unknown. If the location has function names, the address and its mapping have been shifted to a range
-    /// that is the same in every process.
+    /// The address, or 0 if it is unknown. If the location has function names, this is not the original address. The binary has then been
+    /// moved to an address range that is the same in every process.
     pub address: u64,
     /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,
@@ -148,8 +148,9 @@ pub struct Location {
 /// The samples of a profile that have the same labels. They are stored as one series per sample type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleGroup {
-    /// Series labels sorted by name, without those derived from the sample type (`__type__`, `__unit__`, `__profile_type__`).
-    /// They include `service_name`, `__service_name__`, `__name__`, and `__period_type__`/`__period_unit__` unless empty.
+    /// The labels of these samples, sorted by name. They include `service_name`, `__service_name__` and `__name__`, and also
+    /// `__period_type__` and `__period_unit__` unless those are empty. They exclude `__type__`, `__unit__` and `__profile_type__`, which
+    /// depend on the sample type.
     pub labels: Vec<(StringRef, StringRef)>,
     /// Index of the group's first sample.
     pub samples_start: u32,
@@ -190,7 +191,7 @@ pub struct ProfileFrame {
     pub stack_locations: Vec<u32>,
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
-    /// The label sets, each with its range of samples.
+    /// The distinct label sets of the profile, each with the range of samples that have those labels.
     pub groups: Vec<SampleGroup>,
     /// The stack index of each sample.
     pub sample_stacks: Vec<u32>,

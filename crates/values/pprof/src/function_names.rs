@@ -53,7 +53,7 @@ pub(crate) fn disambiguate_names(profile: &mut ScannedProfile, message: &[u8], r
         str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|bytes| bytes.len() <= TEXT_BYTES_MAX)?)
             .ok()
     };
-    // Each entry is the name, the last part of the path, the whole path, the start line, and the index of the function.
+    // Each entry describes a function: its name, the name of its source file, the file's whole path, its start line, and its index.
     let mut all = Vec::from_iter(profile.functions.iter().enumerate().filter_map(|(at, function)| {
         let file = text(function.filename).filter(|file| is_script_file(file))?;
         Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))

@@ -56,7 +56,8 @@ fn keep_full_names(profile: &mut ScannedProfile, originals: &HashMap<i64, Span, 
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
-        // Skip functions with an empty name. Flame graphs show the system name for those, so it must not get the type arguments back.
+        // Skip a function whose name is empty once the type arguments are removed. Flame graphs show the system name of such a function, so
+        // its system name must stay without type arguments.
         if profile.strings[function.name as usize].len == 0 {
             continue;
         }

@@ -48,8 +48,8 @@ impl Inflater {
         &self.buffer[..self.used]
     }
 
-    /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `limit` bytes, and the buffer
-    /// grows to at most `limit + 1`.
+    /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `output_bytes_max` bytes, and the buffer
+    /// grows to at most `output_bytes_max + 1`.
     ///
     /// To detect bytes after the first gzip stream, it checks the size in the last four bytes and searches for the magic bytes of another
     /// stream. If trailing garbage happens to end in the correct size, it goes unnoticed, and the content of the stream is returned.
@@ -57,12 +57,12 @@ impl Inflater {
     /// # Errors
     /// [`DecodeError::TooLarge`] above the limit. [`DecodeError::Gzip`] if the stream is truncated, damaged, followed by garbage, or has
     /// more than three layers.
-    pub fn decompress(&mut self, input: &[u8], limit: usize) -> Result<&[u8], DecodeError> {
+    pub fn decompress(&mut self, input: &[u8], output_bytes_max: usize) -> Result<&[u8], DecodeError> {
         self.used = 0;
         if input.starts_with(&MAGIC) {
-            self.gzip(input, limit)?
+            self.gzip(input, output_bytes_max)?
         } else {
-            self.copy(input, limit)?
+            self.copy(input, output_bytes_max)?
         }
         // No supported profile format starts with the gzip magic bytes. If the output starts with them, the input was compressed more than
         // once, so decompress it again.
@@ -71,19 +71,19 @@ impl Inflater {
                 break;
             }
             if layer == LAYERS_MAX {
-                return Err(DecodeError::Gzip("it has more than three layers of compression"));
+                return Err(DecodeError::Gzip("the data has more than three layers of compression, which is the limit"));
             }
             let packed = self.bytes().to_vec();
             self.used = 0;
-            self.gzip(&packed, limit)?;
+            self.gzip(&packed, output_bytes_max)?;
         }
         Ok(self.bytes())
     }
 
-    /// Shrinks the buffer to at most `bytes`, to free the memory after an unusually large profile.
-    pub fn shrink_to(&mut self, bytes: usize) {
-        if self.buffer.len() > bytes {
-            self.buffer.truncate(bytes);
+    /// Shrinks the buffer to at most `capacity_bytes_max`, to free the memory after an unusually large profile.
+    pub fn shrink_to(&mut self, capacity_bytes_max: usize) {
+        if self.buffer.len() > capacity_bytes_max {
+            self.buffer.truncate(capacity_bytes_max);
             self.buffer.shrink_to_fit();
             self.used = 0;
         }
@@ -107,10 +107,10 @@ impl Inflater {
     }
 
     fn gzip(&mut self, input: &[u8], limit: usize) -> Result<(), DecodeError> {
-        // Allow one byte more than the limit, to detect output that is too large. Also cap the buffer by the highest possible compression
-        // ratio, so that a tiny input with a forged size cannot allocate much memory.
+        // Allow one byte more than the limit, to detect output that is too large. Also cap the buffer at the input size times the highest
+        // possible compression ratio. A tiny input with a forged size then cannot allocate much memory.
         let most = limit.saturating_add(1).min(input.len().saturating_mul(RATIO_MAX));
-        let hint = size_hint(input).ok_or(DecodeError::Gzip("it is cut short"))?;
+        let hint = size_hint(input).ok_or(DecodeError::Gzip("the gzip data is cut short"))?;
         self.reserve(hint.min(most).max(1));
         let room = self.buffer.len().min(most.max(1));
         match self.libdeflate.gzip_decompress(input, &mut self.buffer[..room]) {
@@ -122,7 +122,7 @@ impl Inflater {
             Err(DecompressionError::InsufficientSpace) if room > limit => Err(DecodeError::TooLarge { limit }),
             // The input has several concatenated gzip streams, trailing bytes, or a wrong size in its trailer.
             Ok(_) | Err(DecompressionError::InsufficientSpace) => self.stream(input, limit),
-            Err(DecompressionError::BadData) => Err(DecodeError::Gzip("it is damaged or cut short")),
+            Err(DecompressionError::BadData) => Err(DecodeError::Gzip("the gzip data is damaged or cut short")),
         }
     }
 
@@ -134,7 +134,7 @@ impl Inflater {
             self.reserve(room);
             let read = stream
                 .read(&mut self.buffer[self.used..])
-                .map_err(|_| DecodeError::Gzip("it is damaged, cut short or followed by other bytes"))?;
+                .map_err(|_| DecodeError::Gzip("the gzip data is damaged, cut short or followed by other bytes"))?;
             self.used += read;
             if self.used > limit {
                 return Err(DecodeError::TooLarge { limit });

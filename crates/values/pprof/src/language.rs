@@ -32,8 +32,8 @@ const MARKS: [(Language, &str); 13] = [
     (Language::Rust, "main.rs"),
     (Language::Rust, "core.rs"),
 ];
-/// For each byte value, a bit mask of the entries in `MARKS` that start with it. `ENDS` does the same for their last byte. A profile has
-/// many strings and few of them match, so these two lookups rule out most.
+/// `MARKS` lists the prefixes and suffixes that reveal a language. For each byte value, this table has a bit mask of the entries that start
+/// with that byte. `ENDS` does the same for the last byte. These two lookups quickly rule out most strings of a profile.
 const STARTS: [u16; 256] = marks_by_byte(true);
 const ENDS: [u16; 256] = marks_by_byte(false);
 

@@ -74,7 +74,8 @@ impl ListInterner {
             sum = sum.wrapping_add(product(*four, key));
             key = key.wrapping_add(STEP);
         }
-        // The last four numbers may overlap the previous chunk. Shorter lists are padded with zeros.
+        // Hash the last four numbers of the list, which may overlap the previous chunk. A list with fewer than four numbers is padded with
+        // zeros.
         let short = || std::array::from_fn(|at| list.get(at).copied().unwrap_or(0));
         fold(sum.wrapping_add(product(list.last_chunk().copied().unwrap_or_else(short), key)), STEP)
     }

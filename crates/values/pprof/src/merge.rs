@@ -51,8 +51,8 @@ pub struct FunctionParts<'a> {
     pub start_line: i64,
 }
 
-/// An interned mapping. It includes the offset that translates addresses from the caller's copy of the mapping to the interned one, which
-/// may start at another address.
+/// A reference to a mapping that the builder has interned. The caller's process may have loaded the same binary at another address than the
+/// interned mapping. The reference therefore includes the offset by which to translate the caller's addresses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRef {
     pub(crate) index: u32,
@@ -93,8 +93,8 @@ impl PprofMeta {
     }
 
     /// Metadata for a pprof file, with the real time, duration and period of the merged profiles.
-    pub fn for_file(profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> Self {
-        let MergedProfileTiming { time_nanos, duration_nanos, period } = coverage;
+    pub fn for_file(profile_type: &ProfileType, end: TimestampMs, timing: MergedProfileTiming) -> Self {
+        let MergedProfileTiming { time_nanos, duration_nanos, period } = timing;
         let time_nanos = if time_nanos == 0 { end.to_ns().0 } else { time_nanos };
         Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, end) }
     }
@@ -118,7 +118,7 @@ pub struct PprofBuilder {
     location_index: HashTable<u32>,
     stack_index: HashTable<u32>,
     go_pgo: Option<GoPgoOptions>,
-    /// Caches the result of the method `callee` for each leaf location: a copy of the location without its line number.
+    /// Maps a leaf location to a copy of it that has no line number. It caches the results of the method `callee`.
     callees: HashMap<u32, u32, State>,
     state: State,
     coverage: MergedProfileTiming,
@@ -130,10 +130,9 @@ impl PprofBuilder {
         self.coverage
     }
 
-    /// Records the time span and period of profiles whose samples are added through
-    /// [`add_sample`](Self::add_sample).
-    pub fn add_timing(&mut self, profiles: MergedProfileTiming) {
-        self.coverage.add(profiles);
+    /// Records the start, duration and sampling period of the profiles whose samples are added through [`add_sample`](Self::add_sample).
+    pub fn add_timing(&mut self, timing: MergedProfileTiming) {
+        self.coverage.add(timing);
     }
 
     /// Creates an empty builder.
@@ -373,8 +372,8 @@ impl PprofBuilder {
         at
     }
 
-    /// Returns a copy of a location whose innermost function has the line number 0. The address is cleared too, because otherwise different
-    /// lines of the function would still be different locations.
+    /// Returns a copy of a location, with the line number of its innermost function set to 0. The address is cleared too, because it would
+    /// otherwise still distinguish the lines of that function.
     fn callee(&mut self, location: u32) -> u32 {
         if let Some(callee) = self.callees.get(&location) {
             return *callee;

@@ -39,8 +39,8 @@ pub(crate) struct NormalisedSamples {
     function_ids: IdMap,
     /// Index of each line's function, [`ABSENT`] for unknown ones.
     pub(crate) line_functions: Vec<u32>,
-    /// The index of each location's mapping. Locations without a valid mapping share an empty one, whose index is the number of real
-    /// mappings.
+    /// The index of each location's mapping. Locations without a valid mapping refer to an empty placeholder mapping, whose index follows
+    /// those of the real mappings.
     pub(crate) location_mappings: Vec<u32>,
     /// The range of each distinct stack in the profile's `stack_locations`. A stack is leaf first and may contain a [`StubLocation`].
     pub(crate) stack_ranges: Vec<(u32, u32)>,
@@ -154,8 +154,8 @@ impl NormalisedSamples {
         self.line_functions.extend(profile.lines.iter().map(|line| functions.get(line.function_id)));
         let mappings = &self.mapping_ids;
         let none = profile.mappings.len() as u32;
-        // An unknown mapping id yields `ABSENT`, the largest `u32`. `min` reduces it to the index of the empty mapping, which all locations
-        // without a valid mapping share.
+        // An unknown mapping id yields `ABSENT`, the largest `u32`. `min` turns that into `none`, the index of the empty placeholder
+        // mapping.
         let mapping_of = |location: &RawLocation| match location.mapping_id {
             0 => none,
             id => mappings.get(id).min(none),
@@ -202,7 +202,8 @@ impl NormalisedSamples {
         at
     }
 
-    /// Appends a new sample, or adds the values to the existing sample `at`.
+    /// If `is_new` is true, appends a sample with this stack and label set. Otherwise adds the values to the existing sample with the index
+    /// `at`.
     #[inline(always)]
     fn add(&mut self, at: u32, stack: u32, set: u32, is_new: bool, values: &[i64]) {
         if is_new {

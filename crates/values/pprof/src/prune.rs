@@ -19,7 +19,7 @@ use crate::texts::StringBuffers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PruneAction {
     Keep,
-    /// One of the functions that are inlined in the location is dropped. The location keeps only the callers of that function, and becomes
+    /// The location contains an inlined function that must be dropped. The location keeps only the callers of that function, and becomes
     /// the leaf of the stack.
     KeepAsLeaf,
     Remove,

@@ -132,7 +132,7 @@ impl<'a> ProtobufReader<'a> {
         let tag = self.long_varint()?;
         let number = u32::try_from(tag >> 3).unwrap_or(0);
         if number == 0 || number > 0x1fff_ffff {
-            return Err("a field number is out of range");
+            return Err("a protobuf field number is out of range");
         }
         Ok((number, (tag & 7) as u8))
     }
@@ -148,7 +148,7 @@ impl<'a> ProtobufReader<'a> {
     #[inline(always)]
     pub fn take(&mut self, len: u64) -> Result<&'a [u8], ProtobufErrorMessage> {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
-        let (bytes, rest) = self.rest.split_at_checked(len).ok_or("a length prefix exceeds the remaining bytes")?;
+        let (bytes, rest) = self.rest.split_at_checked(len).ok_or("the declared length of a protobuf field exceeds the remaining bytes")?;
         self.rest = rest;
         Ok(bytes)
     }
@@ -165,7 +165,8 @@ impl<'a> ProtobufReader<'a> {
         if self.take_tag(number, VARINT) { self.varint().map(Some) } else { Ok(None) }
     }
 
-    /// Like [`optional_int`](Self::optional_int), with [`short_varint`](Self::short_varint).
+    /// Like [`optional_int`](Self::optional_int), but faster for values of one or two bytes, because it reads them with
+    /// [`short_varint`](Self::short_varint).
     #[inline(always)]
     pub(crate) fn optional_short_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
         if self.take_tag(number, VARINT) { self.short_varint().map(Some) } else { Ok(None) }
@@ -235,12 +236,12 @@ impl<'a> ProtobufReader<'a> {
                 }
             },
             GROUP_END => Err("a protobuf group ends without a matching start"),
-            _ => Err("a wire type is unknown"),
+            _ => Err("a protobuf field has an unknown wire type"),
         }
     }
 
     fn fixed(&mut self, len: usize) -> Result<(), ProtobufErrorMessage> {
-        self.rest = self.rest.get(len..).ok_or("a fixed-size value is cut short")?;
+        self.rest = self.rest.get(len..).ok_or("the input ends in the middle of a fixed-size protobuf value")?;
         Ok(())
     }
 }

@@ -14,10 +14,10 @@ const TEXT_BYTES_MAX: usize = 512;
 /// Maximum number of frames per profile that are looked up in source maps.
 const FRAMES_MAX: usize = 50_000;
 
-/// Lists the JavaScript frames that source maps could resolve: one for each line that has a column number.
+/// Lists the JavaScript frames that source maps could resolve. There is one entry for each line that has a column number.
 ///
-/// One more entry with column 0 follows for each script. These entries let the server warn the sender if a script has a source map but the
-/// profile lacks columns. The list is empty if the profile has no script that belongs to the service, as opposed to its libraries.
+/// After those, the list has one entry with column 0 for each script. With these entries, the server can warn the sender if a script has a
+/// source map but the profile lacks column numbers. The list is empty if all scripts belong to libraries or the runtime.
 pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();
@@ -100,8 +100,8 @@ pub(crate) fn replace(
         line.line = original.line.into();
         last_id = id;
     }
-    // Clear the names of functions that no line refers to any more. If such a function had the same name as its replacement, a later step
-    // would wrongly treat the two as a name clash.
+    // Clear the names of the functions that no line refers to any more. Such a function may have the same name as its replacement. The
+    // later step that makes function names unique would wrongly treat that as a name clash.
     let used: HashSet<u64> = profile.lines.iter().map(|line| line.function_id).collect();
     profile.functions.iter_mut().filter(|function| !used.contains(&function.id)).for_each(|function| function.name = 0);
 }

@@ -22,8 +22,8 @@ pub fn series_labels(frame: &ProfileFrame, group: &SampleGroup, sample_type: usi
     let period_kind = sanitise_type_part(text(frame.period_type.kind));
     let period_unit = sanitise_type_part(text(frame.period_type.unit));
     let name = sanitise_type_part(group_name(frame, group));
-    // The label `__states__` lists all sample types of the profile that are snapshots, such as memory in use. In each series, keep only
-    // that series' own type, and only if it is listed.
+    // The label `__states__` lists all sample types of the profile that are snapshots, such as memory in use. A series has only one sample
+    // type. If that type is listed, reduce the label to it, and otherwise remove the label.
     if labels
         .remove(label_name::SNAPSHOT_SAMPLE_TYPES)
         .is_some_and(|states| states.split(':').any(|state| state == kind))

@@ -39,8 +39,8 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
     true
 }
 
-/// Decodes the varints whose last byte is in `run[1..]`, and writes them to `numbers`. Returns a bit mask of the bytes in that range whose
-/// continuation bit is set.
+/// Decodes the varints that end in `run[1..]`, and writes them to `numbers`. Returns a mask with one bit per byte of `run[1..]`, which is
+/// set if that byte has its continuation bit set.
 #[inline(always)]
 fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
     let mut more = 0;

@@ -30,7 +30,8 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 pub struct SamplesByLabels {
     /// The groups, in order of first appearance.
     pub groups: Vec<LabelledSampleGroup>,
-    /// For each distinct set of sample labels: the index of its group in `groups`, and the span id and trace id that its labels contained.
+    /// One entry for each distinct set of sample labels. An entry holds the index in `groups` for samples with those labels, and the span
+    /// id and trace id from those labels.
     pub(crate) sets: Vec<SetIds>,
 }
 
@@ -42,8 +43,8 @@ pub struct LabelledSampleGroup {
     pub(crate) number: u32,
 }
 
-/// What one distinct set of sample labels resolves to: the group of samples that it belongs to, and the span id and trace id that it
-/// contained.
+/// Says how the samples with one distinct set of labels are stored. It holds the index of their group, and the span id and trace id that
+/// were extracted from the labels.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetIds {
     pub(crate) group: u32,
@@ -52,8 +53,8 @@ pub(crate) struct SetIds {
 }
 
 impl SetIds {
-    /// Takes the span id or trace id from a label. Returns true if the label must be removed, and false if it remains a label of the
-    /// series.
+    /// Extracts the span id or trace id from a label's value, and stores it in `self`. Returns true if the label must be removed, and false
+    /// if it remains a label of the series.
     fn take(&mut self, label: SampleIdLabel, value: &[u8]) -> bool {
         let is_datadog = matches!(label, SampleIdLabel::DatadogSpan | SampleIdLabel::DatadogRoot);
         match label.parse(value) {
@@ -61,8 +62,8 @@ impl SetIds {
             Some(SampleIdValue::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => {
                 self.trace = trace
             }
-            // A sample has room for one span id and one trace id. A further id from Datadog's tracers (dd-trace) stays a label, so that
-            // selectors can still find it.
+            // A sample can store only one span id and one trace id. If an id from Datadog's tracers cannot be stored, it stays a label, so
+            // that selectors can still find it.
             _ => return !is_datadog,
         }
         true
@@ -102,7 +103,7 @@ pub(crate) fn split(
     let (of_series, series) = take_series_ids(series);
     let mut split = SamplesByLabels { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
-    // The labels of the current label set, without span and trace ids. Label sets that agree in these labels form one group.
+    // The labels of the label set that is being processed, without span and trace ids. Samples that agree in these labels form one group.
     let mut own = Vec::new();
     let series_bytes = measure(series.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())));
     let mut label_bytes = 0;

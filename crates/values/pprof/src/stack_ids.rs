@@ -7,7 +7,8 @@ use hashbrown::HashMap;
 
 use crate::id_map::{ABSENT, IdMap};
 
-/// A location id below this value is its own 32-bit placeholder. Larger ids are assigned placeholders from this value upwards.
+/// Location ids are temporarily stored as 32-bit placeholders. An id below this value is stored unchanged. Larger ids get consecutive
+/// placeholders that start at this value.
 const WIDE_FROM: u64 = 1 << 31;
 
 /// The state for resolving the ids of one profile. Its memory is reused between profiles.

@@ -226,9 +226,10 @@ pub struct ProfileTablesBuilder {
     hash: Hash,
     /// The hash and index of each interned string.
     known: HashTable<(u64, u32)>,
-    /// Indexed by interned string: the ids of the function and the location that were created for that string as a function name.
+    /// For each interned string that is used as a function name, the ids of the function and the location that were created for it. The
+    /// array is indexed by string index.
     frames: Vec<NameIds>,
-    /// Location ids, keyed by function and line number. Locations without a line number are in the field `frames` instead.
+    /// Maps a function id and a line number to the id of their location. Locations without a line number are in the field `frames` instead.
     locations: HashMap<(u64, i64), u64, Hash>,
 }
 
@@ -256,19 +257,19 @@ impl ProfileTablesBuilder {
         builder
     }
 
-    /// Reserves capacity for `frames` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as much as
+    /// Reserves capacity for `stack_frame_count` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as much as
     /// filling the tables.
-    pub fn reserve(&mut self, frames: usize, text_bytes: usize) {
-        let frames = frames.min(self.bytes_max / ROW_BYTES);
+    pub fn reserve(&mut self, stack_frame_count: usize, text_bytes: usize) {
+        let stack_frame_count = stack_frame_count.min(self.bytes_max / ROW_BYTES);
         let text_bytes = text_bytes.min(self.bytes_max);
         self.tables.texts.reserve(text_bytes);
-        self.known.reserve(frames, |known| known.0);
-        self.frames.reserve(frames);
+        self.known.reserve(stack_frame_count, |known| known.0);
+        self.frames.reserve(stack_frame_count);
         let profile = &mut self.tables.profile;
-        profile.strings.reserve(frames);
-        profile.functions.reserve(frames);
-        profile.locations.reserve(frames);
-        profile.lines.reserve(frames);
+        profile.strings.reserve(stack_frame_count);
+        profile.functions.reserve(stack_frame_count);
+        profile.locations.reserve(stack_frame_count);
+        profile.lines.reserve(stack_frame_count);
     }
 
     /// Reserves capacity for `samples` samples whose stacks have `locations` entries in total.

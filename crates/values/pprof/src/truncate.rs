@@ -10,12 +10,12 @@ use crate::frame::Line;
 use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
-/// A server may truncate stacks in its partial result. It marks the point with a location whose mapping has this file name. No real path
-/// contains a zero byte.
+/// The file name of a placeholder mapping. A server that truncates a stack in its partial result marks the place with a location in this
+/// mapping. The name cannot clash with a real path, because it contains a zero byte.
 const TRUNCATION_MARKER: &str = "\0cut";
 
-/// The numbers of a flame graph that was built from the same samples as a profile. If servers have truncated the profile's stacks in
-/// advance, these numbers verify that the result is still correct.
+/// Summary figures of a truncated flame graph. Servers can truncate the stacks of a pprof result in advance, to the paths that this flame
+/// graph shows. The querier compares the merged profile with these figures to verify that both come from the same samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedTruncation {
     /// The sum of all sample values.
@@ -89,8 +89,8 @@ impl Paths {
         Some(*least)
     }
 
-    /// For each sample, counts the locations to keep. They run from the root to just before the first location with a node whose total is
-    /// below `least`.
+    /// For each sample, counts how many locations to keep, starting at the root. The first location that has a tree node with a total below
+    /// `least` is dropped, and so are its callees.
     fn kept_locations(&self, builder: &PprofBuilder, least: i64) -> Vec<usize> {
         let mut is_kept = vec![true; self.parents.len()];
         for node in 1..self.parents.len() {
@@ -138,7 +138,7 @@ impl PprofBuilder {
         self.strings.get(self.mappings[mapping as usize].filename) == TRUNCATION_MARKER
     }
 
-    /// Completes a truncation that the servers began, when they shortened their stacks to the paths that a flame graph shows.
+    /// Finishes truncating a profile whose stacks the servers have already shortened to the paths that a flame graph shows.
     ///
     /// Returns `false`, and changes nothing, if the samples do not match `expected`. That happens if the flame graph was built from other
     /// samples, or if some samples are negative or have no function.
@@ -180,8 +180,8 @@ impl PprofBuilder {
         }
     }
 
-    /// Interns the location `other`, which replaces the truncated end of a stack. It is added as the last location, unless the program has
-    /// a real function `other` without a file or line, which is then reused.
+    /// Interns the location named `other`, which replaces the truncated end of a stack. It normally becomes the last location. But if the
+    /// program has a real function named `other` without a file or line, that function's location is reused.
     fn other_location(&mut self) -> u32 {
         let function =
             self.intern_function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });

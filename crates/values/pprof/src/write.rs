@@ -25,16 +25,16 @@ impl PprofBuilder {
 /// instead:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
-/// - `needs_names` is set and a location has no function.
+/// - `requires_function_names` is set and a location has no function.
 pub fn append_metadata_to_encoded(
     encoded: &mut Vec<u8>,
-    needs_names: bool,
-    meta: impl FnOnce(MergedProfileTiming) -> PprofMeta,
+    requires_function_names: bool,
+    metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMeta,
 ) -> bool {
-    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
+    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, requires_function_names) else {
         return false;
     };
-    let meta = meta(coverage);
+    let meta = metadata_from_timing(coverage);
     let mut fields = Vec::new();
     let mut count = strings;
     put_meta(&mut fields, &meta, |text| {
@@ -124,7 +124,8 @@ fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMeta, mut add_text: impl FnMut
     put_int(out, 14, default_type);
 }
 
-/// Maps the builder's indexes to the ids in the output. Unused entries map to [`ABSENT`].
+/// The state for encoding a [`PprofBuilder`]. Its arrays map the builder's indexes to the ids in the output. Entries that no sample uses
+/// map to [`ABSENT`].
 struct Writer<'a> {
     builder: &'a PprofBuilder,
     locations: Vec<u32>,

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(rename = "AdminParameters")]
 pub struct AdminParameters {
     /// Limits the result to this tenant.
     pub tenant: Option<String>,
@@ -15,26 +16,30 @@ pub struct AdminParameters {
     pub month: String,
     /// How usage is grouped: `day`, `service`, or both separated by a comma.
     pub by: String,
-    /// How long from now the removal of a tenant can still be undone. Default: `7d`. If a removal is already pending, omitting this
-    /// parameter or repeating its value keeps the deadline.
+    /// How long the removal of a tenant can still be undone, counted from now. Default: `7d`. If a removal is already pending, its deadline
+    /// stays the same when you omit this parameter or repeat its value.
     pub grace: Option<String>,
-    /// Lists only the changes to tenants and tokens whose `version` is below this number.
+    /// Lists only older entries in the history of changes to tenants and tokens: those whose `version` is below this number.
     pub before: Option<u64>,
 }
 
-/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored, and release 0.2.0 ignores
-/// `keep`.
+/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored. Servers of release 0.2.0 also ignore the
+/// parameter `keep`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "PutParameters")]
 pub struct PutParameters {
-    /// If true, an update keeps a tenant's current value for each setting that the body omits. For a token, it keeps the expiry time.
+    /// If true, updating a tenant keeps the current value of each setting that the request body omits. Updating a token keeps its expiry
+    /// time.
     pub keep: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "RevokeParameters")]
 pub struct RevokeParameters {
-    /// The complete list of tenants that the token may access, separated by commas. Use it to choose among tokens with the same name.
+    /// Identifies the token to revoke if several tokens have the same name. Give the complete list of tenants that the token may access,
+    /// separated by commas.
     pub tenants: Option<String>,
 }
 
@@ -45,6 +50,7 @@ pub struct TenantList {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "TenantRow")]
 pub struct TenantRow {
     pub tenant: String,
     /// How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
@@ -60,11 +66,12 @@ pub struct TenantRow {
     pub queries_today: u64,
     /// The reason why a push was refused in the last few minutes, or empty.
     pub refused_now: String,
-    /// The status of the tenant's removal. After the removal has finished, it remains as the record of what was deleted.
+    /// The status of the tenant's removal. After the removal has finished, this field still records what was deleted.
     pub removal: Option<Removal>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Tenant")]
 pub struct Tenant {
     #[serde(flatten)]
     pub row: TenantRow,
@@ -75,9 +82,11 @@ pub struct Tenant {
 
 /// The value of each limit, keyed by the limit's name in the configuration section `overrides`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LimitValues")]
 pub struct LimitValues(pub BTreeMap<String, String>);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Limit")]
 pub struct Limit {
     pub name: String,
     pub value: String,
@@ -99,6 +108,7 @@ pub enum TenantState {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Removal")]
 pub struct Removal {
     pub requested_by: String,
     pub requested_at_ms: i64,
@@ -109,12 +119,12 @@ pub struct Removal {
     /// Whether the tenant was suspended before its removal was requested. If so, undoing the removal leaves it suspended.
     #[serde(default)]
     pub was_suspended: bool,
-    /// The number of the tenant's objects to delete from the bucket. It is set before the first one is deleted, once the write-ahead logs
-    /// are purged and the tenant's usage is final.
+    /// The number of the tenant's objects to delete from the bucket. It is set just before the deletion starts. By then, the tenant's data
+    /// has been purged from the write-ahead logs, and its usage is final.
     pub objects: Option<usize>,
     pub bytes: u64,
     pub done_at_ms: Option<i64>,
-    /// A note on the copies of the tenant's data that the object store itself still retains after the deletion.
+    /// A note about copies of the tenant's data that the object store still retains after Flamelake has deleted the objects.
     pub kept: Option<String>,
 }
 
@@ -128,6 +138,7 @@ pub struct TenantPatch {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "TokenRequest")]
 pub struct TokenRequest {
     /// The tenants that the token may access. `*` means all tenants.
     pub tenants: Vec<String>,
@@ -139,6 +150,7 @@ pub struct TokenRequest {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Token")]
 pub struct Token {
     pub name: String,
     /// Where the token is defined: `api` or `file`.
@@ -153,6 +165,7 @@ pub struct Token {
 
 // When a token was created, expires and was revoked. Tokens that are defined in a file have none of these times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "TokenTimes")]
 pub struct TokenTimes {
     pub created_at_ms: i64,
     pub expires_at_ms: Option<i64>,
@@ -183,6 +196,7 @@ pub struct TokenList {
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[expect(missing_debug_implementations, reason = "both fields together are a secret")]
+#[schemars(rename = "SessionRequest")]
 pub struct SessionRequest {
     pub code: String,
     pub verifier: String,
@@ -190,6 +204,7 @@ pub struct SessionRequest {
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[expect(missing_debug_implementations, reason = "it has a secret")]
+#[schemars(rename = "Session")]
 pub struct Session {
     pub token: String,
     /// The lifetime of the session's token in seconds.
@@ -218,8 +233,8 @@ pub struct UsageRow {
     pub service: Option<String>,
     #[serde(flatten)]
     pub work: Work,
-    /// Whether `profiles` is an estimate. That is so if it includes pushes that have not yet been counted in stored blocks, or whose block
-    /// is damaged.
+    /// Whether `profiles` is an estimate. It is an estimate if some pushes have not yet been counted in stored blocks, or if their block is
+    /// damaged.
     pub is_estimate: bool,
     /// The size of the stored data when it was last measured.
     pub stored_bytes: u64,
@@ -230,6 +245,7 @@ pub struct UsageRow {
 /// The usage counters of one service. Usage that belongs to no single service is listed under an empty service name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "Work")]
 pub struct Work {
     /// The number of acknowledged profiles, including those that were sent more than once.
     pub profiles: u64,
@@ -262,6 +278,7 @@ impl Work {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SenderList")]
 pub struct SenderList {
     pub senders: Vec<RefusedSender>,
 }
@@ -275,6 +292,7 @@ pub struct RefusedSender {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Sender")]
 pub struct Sender {
     pub token: String,
     pub address: String,
@@ -283,6 +301,7 @@ pub struct Sender {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ChangeList")]
 pub struct ChangeList {
     /// The changes, newest first.
     pub changes: Vec<AdminChange>,
@@ -301,6 +320,7 @@ pub struct AdminChange {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Repair")]
 pub struct Repair {
     /// A description of the damage that was repaired, if there was any.
     pub repaired: Option<String>,

@@ -15,6 +15,7 @@ pub struct RingReport {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberReport")]
 pub struct MemberReport {
     pub id: String,
     pub roles: Vec<String>,
@@ -22,7 +23,8 @@ pub struct MemberReport {
     pub zone: String,
     pub state: String,
     pub healthy: bool,
-    /// Whether an operator has requested that the cluster recovers this member's data and then removes the member.
+    /// Whether an operator has requested the removal of this member. The cluster first recovers the member's data, and then removes the
+    /// member.
     pub forget: bool,
     pub read_only_since_ms: Option<i64>,
     pub log_url: Option<String>,
@@ -32,7 +34,7 @@ pub struct MemberReport {
     /// When the member last started, in Unix milliseconds.
     #[serde(default)]
     pub started_at_ms: u64,
-    /// For how many seconds the server that answers this request has considered the member to be down.
+    /// For how many seconds the member has been down, as seen by the server that answers this request.
     pub unhealthy_seconds: Option<u64>,
     pub tokens: usize,
     /// For each role, the fraction of the hash ring that the member owns, from 0 to 1.
@@ -43,16 +45,18 @@ pub struct MemberReport {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ForgetForm")]
 pub struct ForgetForm {
     pub id: String,
-    /// Confirms that data may be lost. It is required to remove a member whose write-ahead log is on its own disk, because no other server
-    /// can recover that log.
+    /// Confirms that data may be lost. You must set it to remove a member that keeps its write-ahead log on a local disk, because no other
+    /// server can recover that log.
     #[serde(default)]
     pub accept_loss: bool,
 }
 
 /// The health status that a member reports about itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Health")]
 pub struct Health {
     pub version: String,
     pub directory_version: Option<u64>,
@@ -69,8 +73,8 @@ pub struct Health {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CompactorStatus {
     pub merges: Vec<MergeStatus>,
-    /// When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such
-    /// round.
+    /// When the compactor last finished a round of merges without any failure, in Unix milliseconds. The time is rounded down to whole
+    /// seconds. It is 0 before the first such round.
     pub last_merge_round_ms: i64,
     /// When the last round of retention and clean-up ended, in the same format as `last_merge_round_ms`.
     pub last_cleanup_round_ms: i64,
@@ -80,6 +84,7 @@ pub struct CompactorStatus {
 
 /// A block that is excluded from merging. The server logs give the reason.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ExcludedBlock")]
 pub struct ExcludedBlock {
     pub tenant: String,
     pub block: String,

@@ -19,8 +19,8 @@ pub struct CompareRequest {
     pub min_change: Option<f64>,
     /// Maximum number of rows in each list: at most 1,000, or 100,000 with `all_functions`.
     pub limit: Option<usize>,
-    /// Whether the baseline and the candidate handled the same load, as in a benchmark. If true, costs are compared without adjusting for
-    /// traffic.
+    /// Whether the baseline and the candidate handled the same load, as in a benchmark. If true, costs are compared directly, without
+    /// adjusting for a difference in load.
     #[serde(default)]
     pub same_load: bool,
     /// Whether the response also lists all functions, including those without a statistically significant change.
@@ -35,18 +35,19 @@ pub struct CompareRequest {
 /// Selects the profiles of either the baseline or the candidate of a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "SideRequest")]
 pub struct SideRequest {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     pub query: String,
-    /// A profile type that overrides the request's `profile_type` for only this baseline or candidate. It must have the same unit.
+    /// Overrides the request's `profile_type` for only the baseline or only the candidate. Both profile types must have the same unit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
     pub from: Moment,
     /// The end of the range. Default: now.
     pub until: Option<Moment>,
-    /// Further, later time ranges for this baseline or candidate. Ranges must not overlap, and at most 400 are allowed in all. The limit on
-    /// a query's length applies to each range separately, so you can compare a longer period in pieces.
+    /// Further time ranges to include, after the one given by `from` and `until`. Ranges must not overlap, and at most 400 are allowed in
+    /// all. The limit on a query's length applies to each range separately, so you can compare a longer period in pieces.
     #[serde(default)]
     pub more: Vec<TimeRange>,
 }
@@ -61,6 +62,7 @@ pub struct TimeRange {
 /// A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
+#[schemars(rename = "Moment")]
 pub enum Moment {
     Number(u64),
     Text(String),

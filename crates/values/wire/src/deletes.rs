@@ -8,6 +8,7 @@ use ulid::Ulid;
 /// The body of a delete request. Unknown fields are rejected, because ignoring a misspelt field could delete more than intended.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "DeleteBody")]
 pub struct DeleteBody {
     /// A label selector for the profiles to delete. `{}` selects everything.
     pub selector: String,
@@ -18,6 +19,7 @@ pub struct DeleteBody {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "DeleteList")]
 pub struct DeleteList {
     /// The newest 1,000 delete requests.
     pub deletes: Vec<DeleteStatus>,
@@ -25,6 +27,7 @@ pub struct DeleteList {
 
 /// The status of a request to delete profiles.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "DeleteStatus")]
 pub struct DeleteStatus {
     #[schemars(with = "String")]
     pub id: Ulid,
@@ -38,7 +41,7 @@ pub struct DeleteStatus {
     /// The inclusive end in Unix milliseconds, if the range has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<i64>,
-    /// When the delete was accepted, in Unix milliseconds.
+    /// When the delete request was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
     /// When the cut-off point of the delete request was set, in Unix milliseconds. Profiles that are pushed after that point are not
     /// deleted.
@@ -50,20 +53,22 @@ pub struct DeleteStatus {
     /// An estimate of when the delete request will be done, in Unix milliseconds. It is absent once the request is done and has a receipt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_done_at_ms: Option<i64>,
-    /// Data that may match the delete, but could not be removed. It is known once the state is `purging`.
+    /// Data that may match the delete request, but could not be removed. This field is not set before the request reaches the state
+    /// `purging`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining: Option<Remaining>,
     /// When an operator restored the deleted profiles from a backup. After that, the receipt no longer proves that they are deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undone_at_ms: Option<i64>,
-    /// The receipt, once the delete is done.
+    /// The record of what was removed. It is present once the delete request is done.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub receipt: Option<Receipt>,
 }
 
-/// The progress of a delete.
+/// The progress of a request to delete profiles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "DeleteState")]
 pub enum DeleteState {
     /// The request is accepted, and waits for the ingesters to write the profiles in their memory to blocks.
     Accepted,
@@ -77,12 +82,13 @@ pub enum DeleteState {
 
 /// The record of what a finished delete request has removed, and of what it could not remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Receipt")]
 pub struct Receipt {
     #[serde(default)]
     pub format: u32,
     #[schemars(with = "String")]
     pub id: Ulid,
-    /// When the delete was accepted, in Unix milliseconds.
+    /// When the delete request was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
     /// The time from which queries no longer returned the deleted profiles, in Unix milliseconds.
     pub rewritten_at_ms: i64,
@@ -98,27 +104,30 @@ pub struct Receipt {
     /// retains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
-    /// Data that may match the delete, but could not be removed.
+    /// Data that may match the delete request, but could not be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<Remaining>,
 }
 
-/// Data that may match a delete, but is still stored and returned by queries.
+/// Data that may match a delete request, but is still stored and returned by queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Remaining")]
 pub struct Remaining {
     /// Sentences that say what was kept and why.
     pub reason: String,
-    /// Set if hourly sums were kept, each of which combines an hour of profiles from many processes. It describes a second delete request
-    /// that removes them.
+    /// A second delete request that would remove the hourly sums which this request kept. An hourly sum combines an hour of profiles from
+    /// many processes. The field is absent if no hourly sums were kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_hours: Option<WholeHours>,
 }
 
-/// The selector and the time range for a second delete request, which removes the hourly sums that the first one kept. An hourly sum
-/// combines many profiles, so this also removes data that the first request did not match.
+/// The selector and the time range for a second delete request, which removes the hourly sums that the first request kept. An hourly sum
+/// combines an hour of profiles from many processes. Removing it therefore also removes data that the first request did not match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "WholeHours")]
 pub struct WholeHours {
-    /// A label selector that matches only hourly sums (data that combines an hour of profiles), and no individual profiles.
+    /// A label selector that matches only hourly sums, and no individual profiles. An hourly sum combines an hour of profiles from many
+    /// processes.
     pub selector: String,
     /// The inclusive start in Unix milliseconds.
     pub start: i64,

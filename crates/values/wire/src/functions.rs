@@ -6,30 +6,33 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FunctionList")]
 pub struct FunctionList {
     /// The matching functions, sorted by name.
     pub functions: Vec<IndexedFunction>,
     /// True if more functions match than the limit allows.
     pub more: bool,
-    /// The timestamps for the functions' shares of their service's total over time. Empty unless the request sets `shares`.
+    /// The timestamps of the time series that give each function's share of its service's total. Empty unless the request sets `shares`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timestamps: Vec<i64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "IndexedFunction")]
 pub struct IndexedFunction {
     pub name: String,
     pub services: Vec<IndexedService>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "IndexedService")]
 pub struct IndexedService {
     pub service_name: String,
     pub profile_types: BTreeSet<String>,
     /// The source files of the function, at most eight.
     pub files: BTreeSet<String>,
-    /// When the function was first seen. Like `last_ms`, it is only as precise as the boundaries of blocks, and can be
-    /// outside the range.
+    /// When the function was first seen, in Unix milliseconds. Like `last_ms`, it is only as precise as the time ranges of stored blocks,
+    /// so it can be outside the requested range.
     pub first_ms: i64,
     pub last_ms: i64,
     /// The function's self value as a share of the service's total at each timestamp, or `null` where the service has no total.
@@ -44,24 +47,26 @@ pub struct FunctionTimeline {
     pub unit: String,
     pub step_ms: i64,
     pub timestamps: Vec<i64>,
-    /// The sum over all functions and groups at each timestamp, including those that are not listed. Divide a
-    /// function's value by it to get its share.
+    /// At each timestamp, the sum over all functions and all label values, including those that the response does not list. Divide a
+    /// function's value by this sum to get its share.
     pub totals: Vec<i64>,
     /// The totals for each combination of group-by label values. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupTotals>,
     pub functions: Vec<FunctionValues>,
-    /// The number of functions before the limit was applied.
+    /// How many functions were found before the list was truncated to the requested limit.
     pub found: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "GroupTotals")]
 pub struct GroupTotals {
     pub group: BTreeMap<String, String>,
     pub totals: Vec<i64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FunctionValues")]
 pub struct FunctionValues {
     pub function: String,
     pub group: BTreeMap<String, String>,

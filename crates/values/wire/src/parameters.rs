@@ -30,6 +30,7 @@ pub fn to_urlencoded_form(parameters: &impl Serialize) -> String {
 /// An optional part of a report, which is requested with the parameter `include`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "Part")]
 pub enum Part {
     Series,
     Sums,
@@ -52,9 +53,10 @@ impl Part {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "ReadingsParameters")]
 pub struct ReadingsParameters {
-    /// The profiles to read, as `type{selector}`. The type is a profile type ID, a part of one, or a short name such as `memory`. If you
-    /// omit the type, the only available kind of profile is used, or else `cpu` or `wall`.
+    /// The profiles to read, as `type{selector}`. The type is a profile type ID, a part of such an ID, or a short name such as `memory`. If
+    /// you omit the type and only one kind of profile exists, that kind is used. Otherwise the default is `cpu` or `wall`.
     pub query: String,
     /// The start of the range. Default: an hour before `until`.
     pub from: String,
@@ -72,16 +74,16 @@ pub struct ReadingsParameters {
     pub limit: String,
     /// Whether functions are sorted by their self value (`self`) or their total (`total`).
     pub by: String,
-    /// The exact names of the functions to list. The report parts `callers` and `lines` require a function. Without a function, the part
-    /// `callees` is the whole call tree.
+    /// The exact names of the functions to list. You must name a function if you request `callers` or `lines` with `include`. If you
+    /// request `callees` without naming a function, you get the whole call tree.
     pub function: Vec<String>,
     /// A regular expression that must match the whole name of a function. Use it instead of `function`.
     pub regex: String,
-    /// Maximum number of levels in the trees of the report parts `callers` and `callees`.
+    /// Maximum number of levels in the trees of callers and callees, which you request with `include`.
     #[schemars(with = "u32")]
     pub depth: String,
-    /// Maximum number of nodes in the report parts `callers`, `callees` and `tree`. Like `depth`, it only omits nodes, and never changes
-    /// the values of those that are listed.
+    /// Maximum number of nodes in the trees that you request with `include`: `callers`, `callees` and `tree`. Like `depth`, this limit only
+    /// omits nodes, and never changes the values of the listed nodes.
     #[schemars(with = "u32")]
     pub max_nodes: String,
     #[serde(flatten)]
@@ -91,6 +93,7 @@ pub struct ReadingsParameters {
 /// The parameters that restrict a query to some of the samples.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
+#[schemars(rename = "SampleParameters")]
 pub struct SampleParameters {
     pub profile_id: Vec<String>,
     /// Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates.
@@ -118,11 +121,11 @@ pub struct FunctionSearchParameters {
     /// Maximum number of functions: 100 by default, at most 10,000.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// Also returns each function's share of its service's total over time. It requires a profile type in `query`, and a `limit` of at most
-    /// 200.
+    /// If true, the response also has each function's share of its service's total over time. This requires a profile type in `query`, and
+    /// a `limit` of at most 200.
     #[schemars(with = "bool")]
     pub shares: String,
-    /// The time between two points of the series that `shares` requests.
+    /// The time between two points in the time series of function shares. It applies only if `shares` is set.
     pub step: String,
 }
 
@@ -134,8 +137,8 @@ pub struct FindingParameters {
     /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     pub service: String,
-    /// The version of a deployed release. Together with `service`, it selects exactly one release, and the response then includes the field
-    /// `markdown`.
+    /// The version of a deployed service. Together with `service`, it selects exactly one release of that service, and the response then
+    /// includes the field `markdown`.
     pub version: String,
     /// Maximum number of entries. Default: 100.
     #[schemars(with = "u32")]

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The result of a successful request. The response has a body only if something was skipped or needs a warning.
+/// The response to a successful push. It has a body only if the server skipped some data or has a warning.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct IngestResponse {
     /// The number of stored profiles.
@@ -27,7 +27,7 @@ pub struct RefusalList<R = String> {
     pub distributors_missing: usize,
 }
 
-/// Profiles that were not stored as they were sent.
+/// One case in which pushed profiles were refused, dropped or changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal<R = String> {
     pub time_ms: i64,
@@ -39,8 +39,10 @@ pub struct Refusal<R = String> {
     pub message: String,
 }
 
-/// The recent refusals of one service for one reason, with the time and message of the latest.
+/// A summary of one service's recently refused profiles that have the same reason. The time and the message are those of the latest
+/// refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RefusalSummary")]
 pub struct RefusalSummary {
     pub time_ms: i64,
     pub reason: String,
@@ -65,8 +67,10 @@ pub enum PushOutcome {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "CostList")]
 pub struct CostList {
-    /// The services, largest number of bytes first. Services beyond the first 10,000 are added up as `other`.
+    /// The ingestion totals of each service, sorted by bytes with the largest first. Services beyond the first 10,000 are added up under
+    /// the name `other`.
     pub services: Vec<Cost>,
     /// The number of distributors that did not respond. Their counts are missing from the list.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -75,6 +79,7 @@ pub struct CostList {
 
 /// The ingestion totals of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Cost")]
 pub struct Cost {
     pub service_name: String,
     /// Profiles that were passed on to ingesters.
@@ -89,6 +94,7 @@ pub struct Cost {
 
 /// The numbers of services, series and label values that tenants are currently pushing.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Cardinality")]
 pub struct Cardinality {
     pub services: ActiveCount,
     pub series: ActiveCount,
@@ -104,14 +110,16 @@ pub struct Cardinality {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ActiveCount")]
 pub struct ActiveCount {
     pub active: usize,
-    /// The configured limit for this count. 0 means no limit, in which case the server stops counting at 2,000,000.
+    /// The configured limit for the number in `active`. 0 means no limit, in which case the server stops counting at 2,000,000.
     pub limit: usize,
 }
 
 /// The number of distinct values of one label, including values that were refused or left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LabelCount")]
 pub struct LabelCount {
     pub name: String,
     pub values: u64,

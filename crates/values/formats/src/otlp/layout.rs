@@ -25,24 +25,23 @@ pub(super) enum Layout {
     V1_10,
 }
 
-/// What the protobuf wire types in a request reveal about its layout (the OTLP version of its field numbers).
+/// What the protobuf wire types in a request reveal about the OTLP version that the request was written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// The wire types do not reveal the OTLP version. If the request has any sample, it is at least certain that the version is not 1.7.
+    /// The wire types do not reveal the OTLP version. If the request has at least one sample, version 1.7 is still ruled out.
     None,
     Certain(Layout),
 }
 
-/// Detects a request's layout (the OTLP version of its field numbers). It uses the first profile whose protobuf wire types fit only one
-/// version.
+/// Detects which OTLP version's field numbers a request uses. The first profile whose protobuf wire types fit only one version decides.
 pub(super) fn evidence(raw: &UndecodedExportRequest) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
     let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
     layout.map_or(Evidence::None, Evidence::Certain)
 }
 
-/// Detects the layout (the OTLP version of the field numbers) of one encoded profile. The fields of the `Profile` message take precedence
-/// over the fields of its samples.
+/// Detects which OTLP version's field numbers one encoded profile uses. The fields of the `Profile` message take precedence over the fields
+/// of its samples.
 fn profile_layout(mut bytes: Bytes) -> Option<Layout> {
     let mut by_samples = None;
     while bytes.has_remaining() {
@@ -111,8 +110,8 @@ impl SampleFields {
 
     fn layout(&self) -> Option<Layout> {
         let [two, three, four, five, six] = self.0;
-        // Only the samples of OTLP 1.7 have a field 6, the timestamps. This check catches a 1.7 profile that was not recognised earlier
-        // because it has no location indexes.
+        // Only the samples of OTLP 1.7 have a field 6, the timestamps. A 1.7 profile is usually recognised earlier, by its location
+        // indexes. This check catches one that has no location indexes.
         if six != FieldEncoding::Absent {
             return Some(Layout::V1_7);
         }
@@ -136,8 +135,8 @@ impl SampleFields {
             }
             _ => {}
         }
-        // An encoder that packs one list packs all lists. So if any list is packed, a field with a single unpacked number is not a list,
-        // and must be the link index.
+        // An encoder that packs one list packs all lists. If this sample has a packed list, a field with a single unpacked number is
+        // therefore not a list. It must be the link index, whose field number reveals the OTLP version.
         let packs = two == FieldEncoding::Packed || five == FieldEncoding::Packed;
         match (three, four) {
             (FieldEncoding::Single, _) if packs => Some(Layout::V1_10),

@@ -286,7 +286,7 @@ pub struct ExportResponse {
     pub partial_success: Option<PartialSuccess>,
 }
 
-/// Reports that some profiles were stored and others are invalid, so a retry would not help.
+/// Reports that the server stored some profiles of an OTLP request and rejected the others as invalid. Retrying the request would not help.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PartialSuccess {

@@ -44,8 +44,8 @@ impl<'a> Event<'a> {
         let end = event_end(after).filter(|_| after.starts_with(|c: char| c.is_ascii_alphabetic()))?;
         let event = &after[..end];
         let rest = after[end + 1..].trim();
-        // A line such as `word event:` could be ordinary text. If it has no time, process id or period, accept it only if it is not
-        // indented and ends after the event name.
+        // A line such as `word event:` could be ordinary text, if it has no time, process id or period. Accept such a line only if it is
+        // not indented and ends after the event name.
         if time.is_none() && !has_id && period.is_none() && (is_indented || !rest.is_empty()) {
             return None;
         }
@@ -64,8 +64,8 @@ impl<'a> Event<'a> {
         if !is_number(&before[number..]) || number == 0 {
             return Some((before, &line[event..]));
         }
-        // The number before the event name can be a process id or a period. It is a period if a process id precedes it, or if it is padded
-        // to the width of a period.
+        // The number before the event name can be a process id or a period. It is a period if a process id precedes it. It is also a period
+        // if it has the wider padding that perf gives to periods.
         let rest = before[..number].trim_end();
         let has_id = rest.rsplit([' ', '\t']).next().is_some_and(is_id) && rest.contains([' ', '\t']);
         let is_period = has_id || before.len() - rest.len() > PERIOD_COLUMNS;
@@ -79,8 +79,8 @@ fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     words.map(move |word| (word.as_ptr() as usize - line.as_ptr() as usize, word))
 }
 
-/// Returns the program name, and whether a process id follows it. A name may contain spaces and digits, so it is found by stripping the
-/// ids, the CPU number and the flags from the end.
+/// Returns the program name from the start of an event's header line, and whether a process id follows the name. A program name may contain
+/// spaces and digits. It is therefore found by stripping the ids, the CPU number and the flags from the end.
 fn program(before: &str) -> (&str, bool) {
     let mut rest = before.trim();
     let mut has_id = false;

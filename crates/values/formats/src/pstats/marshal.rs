@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 /// The index of the empty string in [`Document::texts`].
 pub(super) const EMPTY_TEXT: usize = 0;
-/// Maximum number of values in a file. A function needs 10 values, and each of its callers 6 to 9.
+/// Maximum number of Python values in a pstats file. The entry of a function takes 10 values, plus 6 to 9 for each of its callers.
 const VALUES_MAX: usize = 8_000_000;
 /// Maximum nesting depth. A real profile is nested four levels deep.
 const DEPTH_MAX: usize = 8;
@@ -77,8 +77,8 @@ struct Reader<'a> {
     rest: &'a [u8],
     document: Document<'a>,
     known: HashMap<&'a [u8], usize>,
-    /// The values that later references can point to. A container is `None` until it is complete,
-    /// so it cannot contain itself.
+    /// The values that later parts of the file can refer to. The entry for a container is `None` until the container is fully parsed, so a
+    /// container cannot contain itself.
     referable: Vec<Option<Value>>,
     /// The interned strings, which the string references of Python 2 point to.
     interned: Vec<Value>,
@@ -89,10 +89,10 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Value, String> {
         self.count += 1;
         if self.count > VALUES_MAX {
-            return Err(format!("it has more than {VALUES_MAX} values"));
+            return Err(format!("the file exceeds the limit of {VALUES_MAX} Python values"));
         }
         if depth > DEPTH_MAX {
-            return Err("it is nested too deeply".to_owned());
+            return Err("the Python values in the file are nested too deeply".to_owned());
         }
         let [code] = self.array()?;
         let slot = (code & REFERABLE != 0).then(|| {
@@ -117,7 +117,7 @@ impl<'a> Reader<'a> {
             b'f' => {
                 let length = self.length(true)?;
                 let number = std::str::from_utf8(self.take(length)?).ok().and_then(|text| text.parse().ok());
-                Value::Number(number.ok_or("a number cannot be read")?)
+                Value::Number(number.ok_or("a floating-point number in the file cannot be parsed")?)
             }
             b's' | b'u' | b'a' | b'A' | b'z' | b'Z' => self.text(matches!(code, b'z' | b'Z'))?,
             b't' => {
@@ -142,8 +142,8 @@ impl<'a> Reader<'a> {
                 let (start, end) = self.keep(items);
                 Value::Dictionary(start, end)
             }
-            b'c' => return Err("it contains Python code, and only data is read".to_owned()),
-            other => return Err(format!("it contains a value of the unknown type {other:#04x}")),
+            b'c' => return Err("the file contains a Python code object, but only plain data is accepted".to_owned()),
+            other => return Err(format!("the file contains a Python value of the unknown type {other:#04x}")),
         })
     }
 

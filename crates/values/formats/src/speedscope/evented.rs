@@ -13,12 +13,13 @@ const STEPS_MAX: usize = 1 << 26;
 /// The stack of open frames, root first.
 #[derive(Debug, Default)]
 struct OpenFrames {
-    /// Each open frame, with the node that represents it in the tree of stacks. Only the nodes of the first `known` entries are up to date.
+    /// The open stack frames, each with its node in the tree of stacks. The field `known` says how many entries, counted from the root,
+    /// have an up-to-date node.
     frames: Vec<(u32, u32)>,
     known: usize,
     steps: usize,
-    /// Frames whose close event came before their open event at the same timestamp. Such a frame has zero duration, so its open event is
-    /// ignored when it arrives.
+    /// Stack frames whose close event was listed before their open event, with the same timestamp. Such a frame has no duration, so its
+    /// open event is ignored when it is read.
     early: Vec<u32>,
 }
 

@@ -14,8 +14,8 @@ use crate::time_series::{count_exemplars, count_points};
 const LABELS_MAX: usize = 1_000_000;
 /// Maximum number of points in time series. It equals the number that PromQL may read.
 const POINTS_MAX: usize = 5_000_000;
-/// The query memory limit is divided by this number to get the maximum number of items (labels, points and so on) in a result. The largest
-/// allowed result then takes about a seventh of the memory.
+/// The memory limit for queries is divided by this number to get the maximum number of items in a result. Items are labels, points and so
+/// on. The largest allowed result then takes about a seventh of that memory.
 const MEMORY_BYTES_PER_ITEM: u64 = 512;
 
 /// The maximum number of items of each kind in one result.
@@ -25,8 +25,8 @@ pub struct ResultSizeLimits {
     pub labels: usize,
     /// Maximum number of points in time series.
     pub points: usize,
-    /// Maximum number of profiles from which the exemplars of time series are chosen. They need a limit, because all of them are sent to
-    /// the querier.
+    /// Maximum number of profiles from which the exemplars of time series are chosen. The limit is needed because all these candidates are
+    /// sent to the querier.
     pub exemplars: usize,
     /// Maximum number of dots (individual profiles or spans) in a heatmap.
     pub dots: usize,
@@ -34,16 +34,16 @@ pub struct ResultSizeLimits {
     pub function_points: usize,
     /// Maximum number of (function, service) pairs in the result of a function search.
     pub function_occurrences: usize,
-    /// Maximum bytes of memory for the trees that a flame graph query keeps unmerged. Further trees are merged to save memory. Call tries
-    /// (the trees' paths without values) do not count if they are in a cache.
+    /// Maximum bytes of memory for the call trees that a flame graph query keeps unmerged. Further trees are merged to save memory. The
+    /// paths of a tree, called its call trie, do not count if they are in a cache.
     pub tree_bytes: usize,
 }
 
 impl ResultSizeLimits {
     /// Derives the size limits of a result from a memory limit in bytes. The limits for results about functions are fixed, because those
     /// results take at most a few dozen megabytes.
-    pub fn for_memory_limit(limit: u64) -> Self {
-        let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
+    pub fn for_memory_limit(memory_limit_bytes: u64) -> Self {
+        let fitting = usize::try_from(memory_limit_bytes / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
         Self {
             labels: LABELS_MAX.min(fitting),
             points: POINTS_MAX.min(fitting),
@@ -51,7 +51,7 @@ impl ResultSizeLimits {
             dots: HEATMAP_DOTS_MAX.min(fitting),
             function_points: FUNCTION_POINTS_MAX,
             function_occurrences: FUNCTION_OCCURRENCES_MAX,
-            tree_bytes: usize::try_from(limit / 8).unwrap_or(usize::MAX),
+            tree_bytes: usize::try_from(memory_limit_bytes / 8).unwrap_or(usize::MAX),
         }
     }
 
@@ -108,7 +108,8 @@ impl ResultSizeLimits {
         check(count, self.exemplars, || self.too_many_points())
     }
 
-    /// One message covers points and exemplars. A result may exceed both bounds, and the error must not depend on which was hit first.
+    /// The end of the error message for too many points or too many exemplar candidates. Both limits share one message, because a result
+    /// may exceed both. The error must not depend on which limit was hit first.
     fn too_many_points(&self) -> String {
         let Self { points, exemplars, .. } = self;
         format!(
@@ -149,5 +150,5 @@ fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) ->
     if count <= max {
         return Ok(());
     }
-    Err(StatusError::resource_exhausted(format!("the answer has more than {}", limit_and_advice())))
+    Err(StatusError::resource_exhausted(format!("the query result exceeds a size limit, because it has more than {}", limit_and_advice())))
 }

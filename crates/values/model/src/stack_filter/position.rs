@@ -6,7 +6,8 @@ use std::fmt::Write as _;
 use crate::StatusError;
 use crate::function_regex::FunctionRegex;
 
-/// A source line of a function. If `inlined` is set, it instead represents a call that was inlined at that line.
+/// A source line within a function. If `inlined` is not empty, the position instead stands for the call to that function, which was inlined
+/// at this line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FramePosition<'a> {
     /// The name of the function.
@@ -25,7 +26,8 @@ impl<'a> FramePosition<'a> {
     /// Encodes the position as a frame name. The parts are separated by NUL, which no language allows in a name.
     pub fn to_frame_name(self) -> String {
         let Self { function, file, start_line, line, inlined } = self;
-        // Allocate once: a table has a name for every line of a program, and `format!` would reallocate each name several times.
+        // Allocate the string once. A result can have such a name for every line of a program, and `format!` would reallocate each name
+        // several times.
         let mut name = String::with_capacity(function.len() + file.len() + inlined.len() + 16);
         write!(name, "{function}\0{file}\0{start_line}\0{line}\0{inlined}").expect("a string accepts any text");
         name

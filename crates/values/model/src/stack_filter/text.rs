@@ -31,11 +31,11 @@ const GRANULARITIES: [(&str, FrameGranularity); 4] = [
 ];
 
 /// Formats one term of a stack filter as `word=value`, and quotes the value if necessary.
-pub fn format_filter_term(word: &str, value: &str) -> String {
+pub fn format_filter_term(keyword: &str, value: &str) -> String {
     if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
-        return format!("{word}=\"{}\"", value.replace('"', "\"\""));
+        return format!("{keyword}=\"{}\"", value.replace('"', "\"\""));
     }
-    format!("{word}={value}")
+    format!("{keyword}={value}")
 }
 
 /// Compares keywords, ignoring case, dashes and underscores: `show_from`, `show-from` and `showFrom` are the same keyword.
@@ -52,7 +52,7 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some(inside) = rest.strip_prefix(quote) {
-        let (part, after) = inside.split_once(quote).ok_or("the closing quote is missing")?;
+        let (part, after) = inside.split_once(quote).ok_or("the closing quote is missing from the value of the filter term")?;
         parts.push(part);
         rest = after;
     }
@@ -60,9 +60,9 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
 }
 
 impl StackFilter {
-    /// Whether `given` is a keyword with which a filter term can begin.
-    pub fn is_keyword(given: &str) -> bool {
-        ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(given, word))
+    /// Whether `candidate` is a keyword with which a filter term can begin.
+    pub fn is_keyword(candidate: &str) -> bool {
+        ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(candidate, word))
     }
 
     /// Parses a filter. The error names the term that is wrong.
@@ -77,7 +77,7 @@ impl StackFilter {
         while !rest.is_empty() {
             let refuse = |why| {
                 let term: String = rest.chars().take_while(|char| !char.is_whitespace()).take(QUOTED_MAX).collect();
-                StatusError::invalid_argument(format!("{term:?} in the filter of stacks: {why}"))
+                StatusError::invalid_argument(format!("invalid term {term:?} in the filter of stacks: {why}"))
             };
             rest = filter.add_first_term(rest).map_err(refuse)?.trim_start();
         }
@@ -96,7 +96,7 @@ impl StackFilter {
                 "0" | "false" => false,
                 _ => {
                     return Err(
-                        "own accepts only true or false; to treat more functions as own code, use as_own=…".to_owned()
+                        "the filter term `own` accepts only true or false; to treat library functions as your service's code, use as_own=…".to_owned()
                     );
                 }
             };
@@ -117,7 +117,7 @@ impl StackFilter {
                 || self.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count() > FOCUS_RULES_MAX
             {
                 return Err(format!(
-                    "too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus rules"
+                    "the stack filter has too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus rules"
                 ));
             }
         }

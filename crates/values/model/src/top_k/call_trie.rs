@@ -21,11 +21,11 @@ pub struct CallTrie {
     node_names: NodeNames,
     /// A table of the *forks*, which are the nodes with several children.
     ///
-    /// Each fork has a heading entry, followed by one entry per child. In a heading, `node` is the fork's id and `fork` is its number of
-    /// children. The last heading only marks the end of the table.
+    /// Each fork has a header entry, followed by one entry per child. In a header entry, the field `node` is the fork's id, and the field
+    /// `fork` is its number of children. The last header entry only marks the end of the table.
     ///
-    /// The child entries repeat data from the other columns. In those columns siblings are far apart, so visiting each sibling would cause
-    /// a CPU cache miss.
+    /// The child entries repeat data from the per-node arrays, so that siblings are adjacent in memory. In the per-node arrays, visiting
+    /// each sibling would cause a CPU cache miss.
     forks: Vec<Place>,
     names: Arc<NameList>,
     id: OnceLock<TrieId>,
@@ -37,7 +37,7 @@ pub struct CallTrie {
 /// One step of a depth-first walk through a call trie.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    /// The walk goes down to a child with this name.
+    /// The walk goes down to the child that has this name id.
     Enter(u32),
     /// The current node has this self value.
     Add(i64),
@@ -45,30 +45,30 @@ pub(super) enum Step {
     Leave,
 }
 
-/// A position in the call trie: a node, its name id, and the next fork (node with several children). The node's children can be found from
-/// it without a search.
+/// A position in the call trie. It holds a node, its name id, and a reference to the next node that has several children. With that
+/// reference, the node's children can be found without a search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) node: u32,
     pub(super) name: u32,
-    /// The index in `forks` of the entry for the first fork (node with several children) at or after this node. Until that fork, each
-    /// node's only child is the node with the next id.
+    /// An index into `forks`, the table of nodes that have several children. It refers to the first such node at or after this node. Until
+    /// that node, the only child of each node is the node with the next id.
     fork: u32,
 }
 
 impl CallTrie {
-    /// Builds a call trie from each node's parent and name id. `names` holds all names concatenated, and `name_ends` their end offsets.
+    /// Builds a call trie from each node's parent and name id. `concatenated_names` holds all names concatenated, and `name_end_offsets` their end offsets.
     /// Parents must have smaller ids than their children. Returns `None` if the nodes are not in preorder.
     pub fn from_preorder(
         parents: Vec<u32>,
-        node_names: Vec<u32>,
-        names: String,
-        name_ends: Vec<usize>,
+        node_name_ids: Vec<u32>,
+        concatenated_names: String,
+        name_end_offsets: Vec<usize>,
     ) -> Option<Self> {
         let mut ends = vec![u32::try_from(parents.len()).ok()?; parents.len()];
         for (node, parent) in (0..).zip(&parents).skip(1) {
-            // In preorder, the ancestors of the previous node that are below this node's parent are now complete. Record that their
-            // subtrees end at this node.
+            // Nodes are in preorder. Walk up from the previous node to this node's parent. The subtrees of the nodes that are passed on the
+            // way are now complete, so record that they end at this node.
             let mut open: u32 = node - 1;
             while open > *parent {
                 ends[open as usize] = node;
@@ -78,16 +78,16 @@ impl CallTrie {
                 return None;
             }
         }
-        Some(Self::new(&parents, ends, node_names, NameList::new(names, name_ends)))
+        Some(Self::new(&parents, ends, node_name_ids, NameList::new(concatenated_names, name_end_offsets)))
     }
 
-    /// Builds the per-node columns and the table of forks (nodes with several children). For each node, `ends` holds the first id after its
-    /// subtree. That is the id of its next sibling, if it has one.
+    /// Builds the per-node arrays, and the table of the nodes that have several children. For each node, `ends` holds the first id after
+    /// its subtree. That is the id of its next sibling, if it has one.
     fn new(parents: &[u32], mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
         let mut forks = Vec::new();
         for at in 0..ends.len() {
-            // This node's entry in `ends` is not needed again. To save an array, reuse it for the index of the node's next fork (node with
-            // several children).
+            // This node's entry in `ends` is not needed again, so reuse it to save an array. It now holds the index in `forks` of the next
+            // node that has several children.
             let end = std::mem::replace(&mut ends[at], forks.len() as u32);
             if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
                 continue;
@@ -116,23 +116,22 @@ impl CallTrie {
         Self { parents, node_names, forks, names: Arc::new(names), id, recursive_calls, is_received: false }
     }
 
-    /// Builds a call trie from another tree, keeping only the paths that lead to the nodes in `leaves`. The node ids in `leaves` are
-    /// rewritten to the ids in the new trie.
+    /// Builds a call trie from a source tree, keeping only the paths that lead to the nodes in `nodes_to_keep`. The ids in `nodes_to_keep`
+    /// are then replaced with the ids in the new trie.
     ///
-    /// The ids of the other tree must be below `count`, with the root as 0 and parents before children. `describe` returns the parent and
-    /// the name id of a node in that tree.
+    /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
     pub fn from_paths<'a, T>(
-        leaves: &mut [(u32, T)],
-        count: usize,
-        describe: impl Fn(u32) -> (u32, u32),
-        text: impl Fn(u32) -> &'a str,
+        nodes_to_keep: &mut [(u32, T)],
+        source_node_count: usize,
+        parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
+        text_of_name_id: impl Fn(u32) -> &'a str,
     ) -> Self {
         // Compute the size of each subtree, counting only nodes on a path to a leaf. Nodes of size 0 are left out.
-        let mut sizes = vec![0_u32; count.max(1)];
-        leaves.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
-        for node in (1..count).rev() {
+        let mut sizes = vec![0_u32; source_node_count.max(1)];
+        nodes_to_keep.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
+        for node in (1..source_node_count).rev() {
             if sizes[node] > 0 {
-                let parent = describe(node as u32).0 as usize;
+                let parent = parent_and_name_id_of(node as u32).0 as usize;
                 sizes[parent] = sizes[parent].max(1) + sizes[node];
             }
         }
@@ -146,19 +145,19 @@ impl CallTrie {
         let mut ids = sizes;
         let mut own_names = Vec::new();
         ids[0] = 0;
-        for node in 1..count {
+        for node in 1..source_node_count {
             let size = ids[node];
             if size == 0 {
                 continue;
             }
-            let (parent, their_name) = describe(node as u32);
+            let (parent, their_name) = parent_and_name_id_of(node as u32);
             if own_names.len() <= their_name as usize {
                 own_names.resize(their_name as usize + 1, NONE);
             }
             let name = &mut own_names[their_name as usize];
             if *name == NONE {
                 *name = name_ends.len() as u32;
-                names.push_str(text(their_name));
+                names.push_str(text_of_name_id(their_name));
                 name_ends.push(names.len());
             }
             let next = &mut ends[ids[parent as usize] as usize];
@@ -168,7 +167,7 @@ impl CallTrie {
             node_names[id as usize] = *name;
             ids[node] = id;
         }
-        leaves.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
+        nodes_to_keep.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
         drop(ids);
         Self::new(&parents, ends, node_names, NameList::new(names, name_ends))
     }
@@ -178,7 +177,7 @@ impl CallTrie {
         self.node_names.len()
     }
 
-    /// Number of name ids.
+    /// The number of function names in the call trie. All name ids are below this number.
     pub fn name_count(&self) -> usize {
         self.names.len()
     }
@@ -197,8 +196,8 @@ impl CallTrie {
 
     /// The text of a name id.
     #[inline]
-    pub fn name_text(&self, name: u32) -> &str {
-        self.names.text(name)
+    pub fn name_text(&self, name_id: u32) -> &str {
+        self.names.text(name_id)
     }
 
     /// The memory that the call trie uses, in bytes.
@@ -271,8 +270,8 @@ impl CallTrie {
         Place { node: 0, name: NONE, fork: 0 }
     }
 
-    /// Returns the id of the first fork (node with several children) at or after this node in preorder. It need not be a descendant. If no
-    /// fork follows, the result is larger than any node id.
+    /// Returns the id of the first node with several children that is at or after this node in preorder. That node need not be a
+    /// descendant. If there is no such node, the result is larger than any node id.
     #[inline]
     pub(super) fn next_fork(&self, place: Place) -> u32 {
         self.forks[place.fork as usize].node
@@ -290,10 +289,10 @@ impl CallTrie {
     #[inline]
     pub(super) fn touch_run(&self, place: Place) {
         let heading = self.forks[place.fork as usize];
-        // A node that is itself a fork needs no name prefetched. Load the root's name for it instead of skipping the load, because the CPU
-        // could not predict that branch.
+        // If this node has several children, its name need not be prefetched. Load the root's name in that case. Skipping the load would
+        // need a branch that the CPU cannot predict.
         let name = self.name_id_of(if heading.node == place.node { 0 } else { place.node });
-        // Five entries fit into a cache line, so these offsets prefetch the next three lines.
+        // A CPU cache line holds five entries of `forks`, so reading at these offsets prefetches the next three cache lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
         std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
     }

@@ -1,5 +1,6 @@
-//! Gives each call path one id that is the same across many trees. Trees can share a call trie (their paths without values), and each path
-//! of a trie is looked up by name only once.
+//! Numbers the call paths of many trees, so that the same path has the same id in all of them.
+//!
+//! The paths of a tree are stored in a *call trie*, which several trees can share. Each path of a call trie is looked up by name only once.
 
 use foldhash::HashMap;
 
@@ -7,13 +8,14 @@ use super::{SourceTree, TreeSet, TrieId};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
-/// A placeholder in an id mapping. It marks a node or name that has been queued, but does not have its id in the combined paths yet.
+/// A placeholder in the mapping from one tree's ids to the ids that all trees share. It marks a node or name that has been queued for
+/// lookup, but has no shared id yet.
 const LISTED: u32 = u32::MAX - 1;
-/// Limits the cached mappings from the nodes of each call trie to the combined path ids. They are cleared when they cover this many times
-/// as many nodes as there are combined paths, and also more than [`KEPT_NODES_MIN`] nodes.
+/// Limits the size of the cached mappings from each call trie's nodes to the path ids that all trees share. The cache is cleared when its
+/// nodes outnumber the distinct paths by this factor. It is never cleared below [`KEPT_NODES_MIN`] nodes.
 ///
-/// The factor is large enough for a query over the last hour of a cluster. That reads seven call tries per program: four from blocks and
-/// three from the memory of ingesters.
+/// The factor is large enough for a query over the last hour in a cluster. Such a query reads seven call tries per program: four from
+/// blocks and three from the memory of ingesters.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 
@@ -22,12 +24,12 @@ const KEPT_NODES_MIN: usize = 1 << 20;
 pub struct CallPathUnion {
     paths: Tree,
     tries: HashMap<TrieId, TrieNumbers>,
-    /// The number of nodes in `tries`.
+    /// The total number of nodes that the cached id mappings in `tries` cover.
     trie_nodes: usize,
 }
 
-/// Maps the nodes and names of one call trie to their ids in the combined paths of all trees. An entry is filled in when a value on that
-/// path is first added.
+/// Maps the node ids and name ids of one call trie to the ids that all trees share. An entry is filled in when a value on its path is first
+/// added.
 #[derive(Debug, Default)]
 struct TrieNumbers {
     nodes: Vec<u32>,

@@ -5,8 +5,8 @@
 
 use super::CallTrie;
 
-/// Computes the self value and the total of each function, given the self values of some nodes of a call trie. It can be reused for many
-/// lists of values, and holds the result of the last one. The time is proportional to the number of nodes on the paths to those values.
+/// Computes the self value and the total of each function from the self values of a call trie's nodes. The calculator can be reused for
+/// many lists of values, and holds the result of the last list. A computation visits only the nodes that have a value, and their ancestors.
 #[derive(Debug)]
 pub struct FunctionSumCalculator<'a> {
     trie: &'a CallTrie,
@@ -35,8 +35,8 @@ impl<'a> FunctionSumCalculator<'a> {
         let sums = &mut sums[..];
         let is_found = &mut is_found[..];
         let recursive_calls = trie.recursive_calls();
-        // The totals of finished subtrees that have yet to be added to their parents, as `(parent, total)`. All these parents are ancestors
-        // of the current node, so their ids are ascending.
+        // The totals of finished subtrees that have not been added to their parents yet, as `(parent, total)`. All these parents are
+        // ancestors of the current node, so the list is sorted by parent id.
         let mut waiting: Vec<(u32, i64)> = Vec::new();
         let last = |list: &[(u32, i64)]| list.last().map_or(0, |(node, _)| *node);
         while let mut node @ 1.. = last(values).max(last(&waiting)) {
@@ -49,7 +49,7 @@ impl<'a> FunctionSumCalculator<'a> {
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
             }
-            // While walking towards the root, the total changes only at a node that has a self value or another child. Find the next such
+            // On the way to the root, the running total changes only at a node that has a self value or a further child. Find the next such
             // node.
             let next = last(values).max(last(&waiting));
             loop {
@@ -75,7 +75,7 @@ impl<'a> FunctionSumCalculator<'a> {
     }
 
     /// Returns the self value and the total of a name id.
-    pub fn self_and_total_of(&self, name: u32) -> [i64; 2] {
-        self.sums[name as usize]
+    pub fn self_and_total_of(&self, name_id: u32) -> [i64; 2] {
+        self.sums[name_id as usize]
     }
 }

@@ -16,8 +16,8 @@ use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
 use crate::tree::TreeView;
 
-/// Sets a safety margin below the *cut*, the smallest total that is shown. The next round of requests also includes nodes that are up to
-/// `cut / MARGIN_SHARE` below the cut, because new profiles can arrive between rounds.
+/// Sets a safety margin for the next round of requests, because new profiles can arrive between rounds. With 8, the querier also requests
+/// nodes whose total is up to an eighth below the smallest total that is shown.
 const MARGIN_SHARE: i64 = 8;
 /// Maximum memory of a list of paths that is sent to other processes.
 const LIST_BYTES_MAX: usize = 16 << 20;
@@ -34,7 +34,7 @@ pub enum TopKOutcome<const SIDES: usize> {
     Exact(GlobalTopK<SIDES>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
     NeedsAnotherRound(TopKRequest),
-    /// The heaviest nodes cannot be found from truncated trees, so the query must be repeated to fetch the complete trees.
+    /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
     NeedsWholeTrees,
 }
 
@@ -80,24 +80,24 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         self.0.nodes().len() - 1
     }
 
-    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `demand`. `max_nodes` must not be 0.
-    /// `sides` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &TopKRequest) -> TopKOutcome<SIDES> {
-        let trees = sides.map(TreeSet::into_trees);
+    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not be 0.
+    /// `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
+    pub fn find(tree_set_per_profile: [TreeSet; SIDES], max_nodes: usize, requested_nodes: &TopKRequest) -> TopKOutcome<SIDES> {
+        let trees = tree_set_per_profile.map(TreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]
             && tree.bound() == 0
         {
             return Self::verdict(single_tree::find(tree, max_nodes));
         }
-        let listed = demand.listed_tree();
+        let listed = requested_nodes.listed_tree();
         let search = LazyMerge::new(&trees, listed.as_ref(), max_nodes).and_then(|merge| Search::run(merge, max_nodes));
         let Some(search) = search else { return TopKOutcome::NeedsWholeTrees };
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
         let local_lists = |side: &Vec<SourceTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
-        search.next_demand(demand, trees.iter().map(local_lists).max().unwrap_or(1))
+        search.next_demand(requested_nodes, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
     fn verdict(shown: Option<ShownNodes<SIDES>>) -> TopKOutcome<SIDES> {
@@ -108,17 +108,18 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
 /// The state of a search for the heaviest nodes. The trees are merged from the root down, but only as far as the nodes that may be shown.
 struct Search<'a, const SIDES: usize> {
     merge: LazyMerge<'a, SIDES>,
-    /// The nodes that have been selected and whose children have been merged, the heaviest first.
+    /// The nodes that the search has selected so far, the heaviest first. Their children have already been merged.
     taken: Vec<u32>,
-    /// The number of nodes in `taken` that are heavy enough to be shown.
+    /// The number of nodes in `taken` whose total is large enough for the flame graph to show them.
     shown: usize,
-    /// The smallest total that is shown. It is a lower bound for the true threshold, because servers may have omitted nodes.
+    /// The smallest total that a node needs to be shown in the flame graph. Servers may have omitted nodes, so the true threshold can be
+    /// higher.
     cut: i64,
 }
 
 impl<'a, const SIDES: usize> Search<'a, SIDES> {
-    /// Runs the search for the heaviest nodes. Returns `None` if so many nodes have equal totals or the same parent that merging the
-    /// complete trees is cheaper.
+    /// Runs the search for the heaviest nodes. Returns `None` if merging the complete trees would be cheaper. That happens if very many
+    /// nodes have equal totals or the same parent.
     fn run(merge: LazyMerge<'a, SIDES>, max_nodes: usize) -> Option<Self> {
         let mut search = Self { merge, taken: Vec::new(), shown: 0, cut: 1 };
         search.take_heaviest(max_nodes)?;
@@ -126,8 +127,8 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(search)
     }
 
-    /// Selects the `max_nodes` nodes with the largest known totals, and all that tie with the last one. The total of the last one becomes
-    /// the cut, the smallest total that is shown.
+    /// Selects the `max_nodes` nodes with the largest known totals, and all nodes that tie with the last of them. It stores that last total
+    /// in `cut`, as the threshold for being shown in the flame graph.
     fn take_heaviest(&mut self, max_nodes: usize) -> Option<()> {
         // In a diff, the root counts as a node (docs/compatibility/query.md#differences).
         let wanted = max_nodes - usize::from(SIDES > 1);
@@ -144,13 +145,14 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(())
     }
 
-    /// Selects further nodes that may turn out to be shown once all servers have reported them. These are the nodes whose largest possible
-    /// total is near or above the cut, the smallest total that is shown.
+    /// Selects further nodes that the flame graph may show once all servers have reported their totals. A node is selected if its largest
+    /// possible total is near or above the smallest total that is shown.
     fn take_candidates(&mut self, max_nodes: usize) -> Option<()> {
         let cut = self.cut;
         let bound = self.bound();
-        // `bound` is the largest total that a node can have if no server sent it. If that reaches the smallest shown total, any node could
-        // be shown, so listing candidates is useless. The next round must instead lower the total above which servers send every node.
+        // `bound` is the largest total that a node can have if no server sent it. If `bound` reaches the smallest total that is shown, any
+        // unknown node could be shown. Requesting specific nodes is then useless. The next round must instead make the servers send lighter
+        // nodes too.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
             // A node that an earlier round requested is requested again. Otherwise two nodes could be uncertain in alternating rounds, and
@@ -207,10 +209,11 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(ShownNodes::new(nodes, Arc::new(NameList::from_names(&merge.names))))
     }
 
-    /// Builds the request for the next round, which lists the nodes that may be shown.
+    /// Builds the request for the next round, which lists the nodes that the flame graph may show.
     ///
-    /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers the *floor*: the total
-    /// above which a server must send every node. The floors of all servers then add up to at most half of the smallest shown total.
+    /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers `floor`, the total
+    /// above which a server must send every node. For example, with 5 servers and a smallest shown total of 100, `floor` becomes at most
+    /// 10. A node that all servers omit then has a total of at most 50.
     fn next_demand(&self, before: &TopKRequest, local_lists: i64) -> TopKOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };

@@ -12,23 +12,23 @@ use super::source_tree::Branch;
 const NONE: u32 = u32::MAX;
 /// The initial capacity of the name table, which is enough for a typical flame graph.
 const NAMES_EXPECTED: usize = 7000;
-/// Maximum number of input trees whose lists of function names are matched with each other in advance. With more trees, a query shows only
-/// a few nodes of each, so matching all their names would not pay off.
+/// The function names of the input trees are matched with each other in advance only if there are at most this many trees. With more trees,
+/// a flame graph shows only a few nodes of each, so matching all names would not pay off.
 const MATCHED_SOURCES_MAX: usize = 64;
 /// The estimated bytes of memory for one merged node, including its name and its entry in the priority queue.
 const NODE_BYTES: usize = 96;
-/// The estimated number of merged nodes that are created per node that is expanded. Expanding a node creates all its children, including
+/// The estimated number of nodes that the merge creates for each node that it selects. Selecting a node creates all its children, including
 /// those that are never shown.
 const SEEN_PER_EXPANDED: usize = 4;
-/// A high estimate of the average number of input trees that contain a shown node. It stays small even with many trees, because only the
-/// paths of libraries occur in all services.
+/// A generous estimate of how many input trees contain a typical node of the flame graph. The number stays small even with many trees,
+/// because services share only the call paths of libraries.
 const ORIGINS_PER_NODE: usize = 64;
-/// For large input trees, the number of merged nodes is limited to the number of input nodes divided by this factor. The merge then still
-/// needs less memory than the call tries of its inputs.
+/// Limits the number of nodes that a merge of large input trees creates. With 32, it may create one node per 32 input nodes. The merge then
+/// still needs less memory than the paths of its input trees.
 const MERGED_SHARE: usize = 32;
 
-/// Returns the number of merged nodes that a search for `max_nodes` nodes may always create, even if its input trees are small. A search
-/// needs more only if very many nodes have equal totals or the same parent.
+/// Returns how many nodes a merge may always create while it searches for the `max_nodes` heaviest nodes, however small its input trees
+/// are. It needs more only if very many nodes have equal totals or the same parent.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
     max_nodes.saturating_mul(8).max(1 << 18)
 }
@@ -39,17 +39,18 @@ pub(super) fn estimate_bytes(trees: usize, nodes: usize, max_nodes: usize) -> us
     nodes.min(nodes_max(max_nodes)) * NODE_BYTES + nodes.min(origins) * size_of::<Origin>()
 }
 
-/// A node of the merged tree: a path of function names that occurs in at least one input tree. The arrays have one entry for a flame graph,
-/// and two for a diff: one per compared profile.
+/// A node of the merged tree. It stands for a path of function names that occurs in at least one input tree. `SIDES` is the number of
+/// profiles: 1 for a flame graph, and 2 for a diff.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node<const SIDES: usize> {
-    /// The node's name id. It may be unset until the node is expanded, which means that its children are merged.
+    /// The node's name id. It may be unset until the node's children are merged.
     pub(super) name: u32,
     /// The node's total, summed over the trees that contain it.
     pub(super) totals: [i64; SIDES],
-    /// The node's self value in each compared profile. It is set only when the node is expanded, which means that its children are merged.
+    /// The node's self value, with one entry for each of the profiles in a diff. It is unset until the node's children are merged.
     pub(super) values: [i64; SIDES],
-    /// The most by which the true totals can exceed `totals`. Servers that sent only their heaviest nodes may have omitted this one.
+    /// The largest amount by which the node's true totals can exceed `totals`. They can be higher because a server that sent only its
+    /// heaviest nodes may have omitted this node.
     doubts: [i64; SIDES],
     /// Whether the querier requested this node by its path. If so, no server has omitted it, and its totals are exact.
     pub(super) is_listed: bool,
@@ -64,8 +65,8 @@ impl<const SIDES: usize> Node<SIDES> {
         self.totals.into_iter().max().unwrap_or(0)
     }
 
-    /// An upper bound for the node's true weight (its total, or the larger of its two totals in a diff). It includes what servers may have
-    /// omitted.
+    /// Returns an upper bound for the node's true total, including the values that servers may have omitted. In a diff, it is the larger of
+    /// the bounds for the two compared profiles.
     pub(super) fn weight_max(&self) -> i64 {
         let with_doubt = |side: usize| self.totals[side].saturating_add(self.doubts[side]);
         if self.is_listed { self.weight() } else { (0..SIDES).map(with_doubt).max().unwrap_or(0) }
@@ -82,8 +83,8 @@ impl<const SIDES: usize> Node<SIDES> {
 
 struct Source<'a> {
     tree: &'a SourceTree,
-    /// The index of the compared profile that the tree belongs to: 0, or 1 for the second profile of a diff. `None` if the tree is only the
-    /// querier's list of requested paths, whose values are ignored.
+    /// Which profile the tree belongs to: 1 for the second profile of a diff, and otherwise 0. `None` for the tree that only lists the
+    /// paths which the querier requested, and whose values are ignored.
     side: Option<usize>,
     /// Maps the name ids of this input tree to the name ids of the merged tree. Entries are filled in on first use.
     names: Vec<u32>,
@@ -91,8 +92,8 @@ struct Source<'a> {
     kin: Option<(u32, Arc<[u32]>)>,
 }
 
-/// Links each input tree that has a shared call trie to another input tree with mostly the same function names. Each name is then hashed
-/// only once, instead of once for each block in which it occurs.
+/// Links input trees that have mostly the same function names, such as the trees of one service in different blocks. Each name is then
+/// hashed only once, instead of once per block. Only trees with a shared call trie are linked.
 fn match_names(sources: &mut [Source<'_>]) {
     let mut shared = Vec::from_iter((0..sources.len()).filter(|at| sources[*at].tree.is_shared()));
     if !(2..=MATCHED_SOURCES_MAX).contains(&shared.len()) {
@@ -103,8 +104,8 @@ fn match_names(sources: &mut [Source<'_>]) {
     let mut positions = Vec::new();
     for at in shared {
         let names = sources[at].tree.trie().names();
-        // Two input trees can have the very same name list, because they read the same stored data. This happens for the two profiles of a
-        // diff, and for groups of profiles that are scaled by different weights.
+        // Two input trees share one list of names if they read the same stored data. That happens for the two profiles of a diff. It also
+        // happens if a query splits profiles into groups to scale them by different weights.
         if let Some(same) = firsts.iter().position(|first| Arc::ptr_eq(first, names)) {
             sources[at].kin = Some((positions[same], (0..names.len() as u32).collect()));
         } else if let Some((first, ids)) = names.match_with(&firsts) {
@@ -127,8 +128,8 @@ struct Origin {
 /// A merge of trees that is computed only as far as needed, from the root down. Node 0 is the root, whose children are merged at once.
 pub(super) struct LazyMerge<'a, const SIDES: usize> {
     sources: Vec<Source<'a>>,
-    /// For each compared profile, the largest total that a path can have if no server sent it. It is the sum of the servers' upper bounds
-    /// for their omitted nodes.
+    /// The largest total that a path can have if no server sent it, with one entry for each of the profiles in a diff. Each server reports
+    /// an upper bound for its omitted nodes, and this is the sum of those bounds.
     pub(super) bounds: [i64; SIDES],
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
@@ -137,8 +138,8 @@ pub(super) struct LazyMerge<'a, const SIDES: usize> {
     /// Maps each function name to its id in the merged tree. It stays empty if there is only one input tree, whose names are already
     /// distinct.
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
-    /// For each name id, the most recently created node with that name. While the children of a node are merged, this finds an existing
-    /// child with the same name without a hash table.
+    /// For each name id, the most recently created node with that name. While the children of a node are merged, this array finds a sibling
+    /// with the same name. That avoids a hash table.
     newest: Vec<u32>,
     origins: Vec<Origin>,
     /// The total number of nodes in all input trees.
@@ -205,10 +206,11 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         self.nodes.len() > nodes_max(max_nodes).max(self.source_nodes / MERGED_SHARE)
     }
 
-    /// Takes the heaviest node whose children have not been merged from the queue, if its total is at least `weight_min`. Returns that
-    /// total and the node's index.
+    /// Removes the node with the largest total from the queue of nodes whose children have not been merged. Returns its total and its
+    /// index, or `None` if that total is below `weight_min`.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
-        // Nodes of equal weight are far apart in a call trie. Prefetching them together lets the CPU overlap the cache misses.
+        // Nodes with equal totals are popped one after another, but are far apart in memory. Prefetching them together lets the CPU overlap
+        // the cache misses.
         self.queue.pop(weight_min, |at| {
             let mut next = self.nodes[at as usize].first_origin;
             while let Some(origin) = self.origins.get(next as usize) {

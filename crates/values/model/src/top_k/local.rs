@@ -8,11 +8,12 @@ use super::{CallTrie, CompleteTreeConditions, QuerierCachedTries, SourceTree, Tr
 use crate::StatusError;
 use crate::tree::Tree;
 
-/// A server sends all its nodes if it has at most this many times as many as the querier requested. Truncating so small a tree would save
-/// nothing, because truncated results usually force the querier to send a second request for specific paths.
+/// A server sends its whole tree if the tree has at most this factor times the number of nodes that the querier requested. Truncating such
+/// a small tree would not pay off, because a truncated result usually makes the querier send a second request.
 const WHOLE_FACTOR: usize = 6;
-/// A server also sends all its nodes if it has at most this many times as many as its truncated result would contain. That result can be
-/// much larger than requested, because it includes all ties and all nodes above the querier's minimum total.
+/// A server also sends its whole tree if the tree has at most this factor times the nodes of the truncated result. The truncated result can
+/// be much larger than requested. It includes all nodes that tie with the lightest, and all nodes above the total that the querier
+/// specified.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
 /// The estimated bytes of memory per node when trees are fully merged by function name.
 const MERGED_NODE_BYTES: usize = 24;
@@ -23,9 +24,10 @@ const MERGED_NODE_BYTES: usize = 24;
 pub struct TopKRequest {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
-    /// All nodes whose total is above this value must be sent.
+    /// The server must send every node whose total is above this value.
     pub floor: i64,
-    /// Paths whose nodes must be sent unless their total is 0. The values in this list are ignored.
+    /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
+    /// ignored.
     pub listed: Option<Arc<LocalTopK>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
     pub whole: Option<CompleteTreeConditions>,
@@ -39,8 +41,9 @@ impl Default for TopKRequest {
 }
 
 impl TopKRequest {
-    /// Creates the first request that a flame graph query sends to the servers. It asks for twice as many nodes as are shown. If the
-    /// servers have similar trees, any omitted node is then too light to be shown, even when summed over all servers.
+    /// Creates the first request that a flame graph query sends to the servers. It requests twice as many nodes as the flame graph shows.
+    /// If the servers have similar trees, one round is then enough. Any omitted node is too light to be shown, even when summed over all
+    /// servers.
     pub fn for_first_round(max_nodes: usize) -> Self {
         Self { heaviest: max_nodes.saturating_mul(2), floor: i64::MAX, listed: None, whole: None }
     }
@@ -79,24 +82,24 @@ pub struct LocalTopKNode {
     pub name: u32,
     /// The self value.
     pub value: i64,
-    /// The total of the children that are left out.
+    /// The sum of the totals of this node's children that the server omitted.
     pub rest: i64,
 }
 
 impl LocalTopK {
-    /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed. `bound`
-    /// is the largest total that an omitted node may have.
-    pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, bound: i64) -> Result<Self, StatusError> {
+    /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
+    /// `omitted_total_max` is the largest total that an omitted node may have.
+    pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
         let is_valid = |(at, node): (usize, &LocalTopKNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
-        if nodes.is_empty() || bound < 0 || !nodes.iter().enumerate().all(is_valid) {
+        if nodes.is_empty() || omitted_total_max < 0 || !nodes.iter().enumerate().all(is_valid) {
             return Err(StatusError::internal(
                 "internal error: a partial flame graph from another server is malformed",
             ));
         }
-        Ok(Self { names, nodes, bound })
+        Ok(Self { names, nodes, bound: omitted_total_max })
     }
 
     /// The names that nodes refer to.
@@ -119,8 +122,8 @@ impl LocalTopK {
         size_of_val(&self.nodes[..]) + self.names.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 
-    /// Builds the list of heaviest nodes from the root and the nodes `taken` of a merge. If the merge is of a diff, it uses the values of
-    /// the first profile. `taken` must include the parent of each of its nodes.
+    /// Builds the list of heaviest nodes from a merge of trees. The list has the root and the nodes in `taken`, which must include the
+    /// parent of each of its nodes. For a diff, the list gets the values of the first profile.
     ///
     /// Nodes are stored depth first, so that the distance to a parent usually fits into one byte when they are encoded.
     pub(super) fn from_merge<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
@@ -205,10 +208,11 @@ impl From<&LocalTopK> for SourceTree {
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
     Top(LocalTopK),
-    /// The complete, unmerged trees, because the querier's request allows them. The second field lists the call tries (the paths without
-    /// values) that the querier already has, and that need not be sent.
+    /// The complete, unmerged trees, which the querier's request allows. The second field identifies the call tries that the querier
+    /// already has, and that need not be sent. A call trie holds a tree's paths without values.
     Trees(Vec<SourceTree>, Arc<QuerierCachedTries>),
-    /// One merged tree with all nodes, because the heaviest nodes could not be found from the root down.
+    /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
+    /// because of negative values.
     Whole(Tree),
 }
 
@@ -236,8 +240,8 @@ impl TreeSet {
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
 fn take(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest) -> Option<LocalTopK> {
-    // Send all nodes if the trees are small. Cap what counts as small, because visiting all nodes of larger trees would exceed the limit on
-    // the number of merged nodes.
+    // If the trees have at most `small` nodes, send all of them. `small` is capped, because visiting all nodes of larger trees would exceed
+    // the limit on the nodes that a merge may create.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if SourceTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);

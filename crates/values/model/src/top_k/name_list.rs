@@ -28,7 +28,7 @@ pub(super) struct NameList {
 enum Kinship {
     #[default]
     Unknown,
-    /// No similar list was found, so this list serves as the reference for later ones.
+    /// No list with mostly the same names was found. Later lists with similar names can be mapped to the ids of this list.
     First,
     /// The reference list that has mostly the same names, and a mapping from this list's name ids to the ids in that list.
     Matched(Weak<NameList>, Arc<[u32]>),

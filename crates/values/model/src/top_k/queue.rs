@@ -5,12 +5,12 @@
 
 /// A radix heap of nodes with positive weights, which returns the heaviest node first.
 pub(super) struct Queue {
-    /// An upper bound for the weights in the queue. A node that is pushed must not exceed it.
+    /// An upper bound for the totals of the nodes in the queue. The total of a node that is pushed must not exceed it.
     top: i64,
-    /// The nodes as `(weight, node)`, with heavier nodes in earlier buckets.
+    /// The queued nodes as `(weight, node)`, where the weight is the node's total. Heavier nodes are in earlier buckets.
     ///
-    /// If a weight has the same bit length as `top`, its bucket is given by the highest bit in which the two differ. Otherwise its bucket
-    /// is given by its own bit length. A light node therefore stays in its bucket as long as `top` is more than twice as large.
+    /// If a weight has the same bit length as `top`, the highest bit in which the two differ selects the bucket. Otherwise the weight's bit
+    /// length selects the bucket. A light node therefore need not be moved while `top` is more than twice its weight.
     buckets: [Vec<(i64, u32)>; 2 * i64::BITS as usize],
 }
 

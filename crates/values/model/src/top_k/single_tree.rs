@@ -11,10 +11,11 @@ use super::lazy_merge::nodes_max;
 use super::shown_nodes::{ShownNode, ShownNodes};
 use super::source_tree::Branch;
 
-/// Nodes are bucketed by their total into *bands*. The range from one power of two to the next is divided into `2 ^ BAND_BITS` bands.
+/// Nodes with similar totals are collected in the same bucket, called a *band*. This constant sets how narrow bands are. With 4, the totals
+/// from one power of two to the next are divided into 16 bands.
 const BAND_BITS: u32 = 4;
-/// The initial capacity of each band (a bucket of nodes with similar totals). There are hundreds of bands, so growing each from zero
-/// capacity would be slow.
+/// The initial capacity of each bucket of nodes with similar totals. There are hundreds of buckets, so growing each from zero capacity
+/// would be slow.
 const BAND_ROOM: usize = 64;
 
 /// A *run*: a chain of consecutive nodes that all have the same total. Each node except the last has exactly one child and no self value.
@@ -24,8 +25,8 @@ struct Run {
     total: i64,
     /// The number of nodes in this chain. It is unset until the chain is selected as one of the heaviest.
     len: u32,
-    /// The index range of the chains that start at the children of this chain's last node. It is unset until this chain is selected as one
-    /// of the heaviest.
+    /// Each child of this chain's last node starts another chain. This is the index range of those chains. It is unset until this chain is
+    /// selected as one of the heaviest.
     children: [u32; 2],
 }
 
@@ -47,16 +48,16 @@ pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> O
     copy_shown(tree, &runs, cut, count)
 }
 
-/// Selects runs (chains of nodes with the same total) until the `max_nodes` heaviest nodes are known. Returns the runs, the smallest total
-/// that is shown, and the number of nodes that reach that total.
+/// Selects chains of nodes with the same total, heaviest first, until the `max_nodes` heaviest nodes are known. Returns the chains, the
+/// smallest total that is shown, and the number of nodes that reach that total.
 fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
     // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all runs.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
     runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
-    // `taken` holds the total and the length of each run (chain of nodes) in the current band (bucket of similar totals). `count` includes
-    // the root, but `max_nodes` does not.
+    // The loop below selects chains of nodes from one bucket of similar totals at a time. `taken` holds the total and the length of each
+    // chain from the current bucket. `count` includes the root, but `max_nodes` does not.
     let mut taken = Vec::new();
     let mut count = 0;
     let wanted = max_nodes.saturating_add(1);
@@ -108,7 +109,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     Some((runs, 1, count))
 }
 
-/// Returns the index of the band (bucket of similar totals) for a total. The scale is logarithmic, and a larger total never has a lower
+/// Returns the index of the bucket for nodes with this total. The buckets have a logarithmic scale, and a larger total never has a lower
 /// index.
 fn band_of(total: i64) -> usize {
     let shift = (total | 1).ilog2().saturating_sub(BAND_BITS);

@@ -14,14 +14,14 @@ use crate::function_series::FunctionSelector;
 use crate::function_sums::FunctionSums;
 use crate::tree::{ROOT_NODE, Tree};
 
-/// A tree counts as sparse if at most one in this many nodes of its call trie has a self value. Most paths of the trie are then probably
-/// unused.
+/// Decides when a tree counts as sparse. With 32, a tree is sparse if at most one in 32 nodes of its call trie has a self value. The tree
+/// then probably does not use most paths of the trie.
 const SPARSE_SHARE: usize = 32;
-/// Chooses how to find the functions that a query lists by name. If they are at most one in this many of the tree's functions, each is
-/// found by binary search. Otherwise all names are scanned.
+/// Decides how to find the functions that a query lists by name. With 8, binary search is used if the query lists at most an eighth of the
+/// tree's functions. Otherwise all names are scanned.
 const SEARCHED_SHARE: usize = 8;
 
-/// The self value and the total of each name id.
+/// The self value and the total of each function, indexed by the id of its name.
 type SumsByName = Box<[[i64; 2]]>;
 
 /// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
@@ -35,12 +35,12 @@ pub struct SourceTree {
     leaves: NodeSet,
     /// Prefix sums of the self values: entry `i` is the sum over the first `i` nodes in `leaves`. The last entry is the sum of all values.
     sums: Arc<[i64]>,
-    /// Used if the tree has only a server's heaviest nodes. For each node in `leaves`, it holds the part of the value that belongs to
-    /// omitted children. Empty for a complete tree.
+    /// For each node in `leaves`, the part of its value that belongs to children which the server omitted. Empty unless a server truncated
+    /// the tree to its heaviest nodes.
     rests: Vec<i64>,
     /// An upper bound for the total of any omitted node. It is 0 for a complete tree.
     bound: i64,
-    /// Whether no child is heavier than its parent. Only negative values and sums that overflow break this.
+    /// True if no node has a larger total than its parent. It is false only with negative values or with sums that overflow.
     is_ordered: bool,
     /// The self value and the total of each function. They are computed on first use and shared by all clones.
     functions: Arc<OnceLock<SumsByName>>,
@@ -48,7 +48,8 @@ pub struct SourceTree {
     keeper: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// A node of the call trie, with the range of entries in `leaves` (the nodes that have a self value) that are in its subtree.
+/// A node of the call trie, together with the nodes in its subtree that have a self value. Those nodes are given as an index range into the
+/// tree's field `leaves`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Branch {
     place: Place,
@@ -121,17 +122,16 @@ impl SourceTree {
         self.keeper = None;
     }
 
-    /// Like [`from_values`](Self::from_values), but also builds the call trie, from a tree in another representation. That tree has `count`
-    /// nodes, numbered with the root as 0 and parents first. `describe` returns a node's parent and name id, and `text` returns the name
-    /// for an id.
+    /// Like [`from_values`](Self::from_values), but also builds the call trie from a source tree in another representation. The source tree
+    /// has `source_node_count` nodes. Its root must be 0, and parents must come before their children.
     pub fn new<'a>(
-        mut values: Vec<(u32, i64)>,
-        count: usize,
-        describe: impl Fn(u32) -> (u32, u32),
-        text: impl Fn(u32) -> &'a str,
+        mut nodes_with_self_values: Vec<(u32, i64)>,
+        source_node_count: usize,
+        parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
+        text_of_name_id: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let trie = CallTrie::from_paths(&mut values, count, describe, text);
-        Self { is_shared: false, ..Self::from_values(Arc::new(trie), values) }
+        let trie = CallTrie::from_paths(&mut nodes_with_self_values, source_node_count, parent_and_name_id_of, text_of_name_id);
+        Self { is_shared: false, ..Self::from_values(Arc::new(trie), nodes_with_self_values) }
     }
 
     /// Builds a tree that has only a server's heaviest nodes. `bound` is the largest total that an omitted node may have. `values` holds
@@ -161,8 +161,8 @@ impl SourceTree {
         self.leaves.len()
     }
 
-    /// Divides the tree into runs (chains of nodes with the same total), and lists the number of nodes in each. The first run includes the
-    /// root.
+    /// Divides the tree into chains of single children with the same total, and lists the number of nodes in each chain. The first chain
+    /// includes the root.
     fn run_lens(&self) -> impl Iterator<Item = usize> + '_ {
         let mut open = vec![self.root()];
         std::iter::from_fn(move || {
@@ -178,8 +178,8 @@ impl SourceTree {
         self.leaves.len() == 0 && self.bound == 0
     }
 
-    /// Returns the bytes of memory that are charged to the query for this tree. They exclude the call trie if its memory is charged to a
-    /// cache.
+    /// Returns how many bytes this tree counts against the memory limit of the query. The call trie does not count if a cache already
+    /// accounts for it.
     pub(super) fn own_bytes(&self) -> usize {
         self.memory_bytes_without_trie() + if self.keeper.is_some() { 0 } else { self.trie.memory_bytes() }
     }
@@ -257,14 +257,14 @@ impl SourceTree {
         Branch { place: self.trie.root(), first: 0, end: self.leaves.len() as u32 }
     }
 
-    /// Prefetches a node's entry in the call trie's table of forks (nodes with several children) into the CPU cache.
+    /// Prefetches into the CPU cache the table entry through which this node's children are found.
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
         std::hint::black_box(self.trie.next_fork(branch.place));
     }
 
-    /// Prefetches the chain of single children below a node, and the children at the end of that chain. Call [`touch`](Self::touch) first,
-    /// or this call itself waits for memory.
+    /// Prefetches the chain of single children below a node, and the children at the end of that chain. Call [`touch`](Self::touch) first.
+    /// Otherwise this call stalls on a cache miss while it locates the chain.
     #[inline]
     pub(super) fn touch_run(&self, branch: Branch) {
         self.trie.touch_run(branch.place);
@@ -325,7 +325,8 @@ impl SourceTree {
         })
     }
 
-    /// Lists `(id, parent, name, value)` for the nodes that have a value at or below them. The ids rise from 1, and the root is 0.
+    /// Lists `(id, parent id, name id, self value)` for each node whose subtree contains a value. The nodes get new ids in the order of the
+    /// list, starting at 1. The root has the id 0 and is not listed.
     pub(super) fn walk(&self) -> impl Iterator<Item = (u32, u32, u32, i64)> + '_ {
         let mut open: Vec<(u32, Branch)> = self.children(self.root()).map(|child| (0, child)).collect();
         (1..).map_while(move |id| {

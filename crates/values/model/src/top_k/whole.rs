@@ -7,16 +7,16 @@ use std::sync::Arc;
 use super::{CallTrie, SourceTree, TrieId};
 use crate::tree::Tree;
 
-/// Maximum number of node values that a server sends as complete trees. Above it, the server sends only its heaviest nodes, which can take
-/// several rounds of requests. Sending this many values costs about as much as three such rounds, so the cost of a query does not jump at
-/// this threshold.
+/// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
+/// take several rounds of requests. Sending this many values costs about as much as three such rounds, so queries just below and above the
+/// threshold cost about the same.
 const VALUES_MAX: usize = 2 << 20;
 /// An upper bound for the encoded size of one node value.
 const VALUE_BYTES: usize = 16;
 /// An upper bound for the overhead of sending one tree, excluding its values and its call trie.
 const TREE_BYTES: usize = 64;
-/// A tree counts as sparse if at most one in this many nodes of its call trie has a value. If the querier does not have the trie of a
-/// sparse tree, only the paths to those nodes are sent.
+/// Decides when a tree counts as sparse. With 256, a tree is sparse if at most one in 256 nodes of its call trie has a value. For a sparse
+/// tree, only the paths to those nodes are sent, unless the querier already has the call trie.
 const SPARSE_SHARE: usize = 256;
 /// Minimum number of nodes for a call trie to be cached. Resending a smaller one is about as fast as looking it up.
 const KEPT_NODES_MIN: usize = 2000;
@@ -35,15 +35,17 @@ impl CallTrie {
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CompleteTreeConditions {
-    /// The maximum bytes of memory for the trees of one response. Call tries that the querier has cached count too, because it must keep
-    /// them in memory during the query.
+    /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
+    /// must keep them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
     pub known: Arc<QuerierCachedTries>,
 }
 
-/// The call tries (tree paths without values) that a querier has cached, so that other servers need not send them again. On the querier,
-/// the set keeps them in memory until the query ends. On the other servers, it holds only their ids.
+/// The call tries that a querier has cached, and that other servers need not send again. A call trie holds the paths of a tree without
+/// values.
+///
+/// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
 pub struct QuerierCachedTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
@@ -63,8 +65,8 @@ impl QuerierCachedTries {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has this call trie. If this process has never computed the trie's id, it has never sent the trie, so the result
-    /// is false.
+    /// Whether the querier has this call trie. Returns false without hashing the trie if its id has not been computed yet. In that case
+    /// this process has never sent the trie.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }

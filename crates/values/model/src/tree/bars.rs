@@ -25,7 +25,7 @@ impl Label<'_> {
 /// A truncated tree that can be drawn as a flame graph. A node's total may exceed its self value plus the totals of its children. The
 /// difference belongs to children that were truncated.
 pub(crate) trait Drawable<'a> {
-    /// The id of the [`Label`] of a node other than the root.
+    /// Returns the id of a node's name, as in [`Label`]. The node must not be the root.
     fn label_id(&self, node: u32) -> u32;
     fn text(&self, node: u32) -> &'a str;
     fn value(&self, node: u32) -> i64;
@@ -72,8 +72,8 @@ impl Bar {
         self.node.map_or(TRUNCATED_NODE_NAME.as_bytes(), |node| if node == ROOT_NODE { &[] } else { tree.bytes(node) })
     }
 
-    /// Calls `draw` for the bars below this one, from left to right. If the program has a real function named `other`, its bar comes last
-    /// and also includes the total of its truncated siblings.
+    /// Calls `draw` for the bars below this one, from left to right. The last bar, named `other`, sums up the truncated children. If a
+    /// child is a real function named `other`, it shares that last bar.
     #[inline]
     pub(crate) fn for_each_child<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
         let Some(parent) = self.node else { return };

@@ -6,11 +6,11 @@ use super::{ROOT_NODE, Tree};
 
 const NOT_DRAWN: u32 = u32::MAX;
 
-/// The nodes that remain after truncation. Each has a *slot*, which is its position among the remaining nodes in the tree's order. The root
-/// has slot 0.
+/// The nodes of a tree that remain after truncation, and so are drawn. They are renumbered from 0 in the tree's order, and the new number
+/// is called a *slot*. The root has slot 0.
 #[derive(Debug)]
 pub(crate) struct DrawnNodes {
-    /// For each node of the tree, its slot (its position among the drawn nodes), or `NOT_DRAWN`.
+    /// For each node of the tree, its position among the drawn nodes, or `NOT_DRAWN` if it was truncated.
     slots: Vec<u32>,
     /// For each drawn node, the offset in `runs` at which its children start. One more entry marks the end of the last node's children.
     starts: Vec<u32>,

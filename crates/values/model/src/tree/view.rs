@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::drawn::DrawnNodes;
 use super::{Bar, Drawable, Tree, truncation_threshold};
 
-/// A full tree with its totals and the nodes that survive truncation.
+/// A complete tree, the total of each of its nodes, and the nodes that remain after truncation.
 struct Truncation<'a> {
     tree: &'a Tree,
     totals: Vec<i64>,

@@ -62,7 +62,7 @@ impl ProfileFrame {
         if input.reader.is_empty() {
             Ok(frame)
         } else {
-            Err(ProfileFrameError::Damaged("unexpected bytes follow its end"))
+            Err(ProfileFrameError::Damaged("unexpected bytes follow the end of the encoded profile"))
         }
     }
 
@@ -83,7 +83,7 @@ impl ProfileFrame {
         let texts = strings.len();
         let service_name = input.index(texts, STRING)?;
         if strings.get(service_name) != header_service {
-            return Err("the service name in the header differs from the one in the body");
+            return Err("the service name in the header of the encoded profile differs from the one in its body");
         }
         let name = input.index(texts, STRING)?;
         let period_type = input.value_type(texts)?;
@@ -155,7 +155,7 @@ impl ProfileFrame {
         if flags & 2 != 0 {
             self.sample_traces = input.exactly(samples, 16, |input| input.array())?;
         }
-        if flags > 3 { Err("an unknown flag is set") } else { Ok(()) }
+        if flags > 3 { Err("the flags for span and trace ids have an unknown bit set") } else { Ok(()) }
     }
 }
 
@@ -177,7 +177,7 @@ fn decode_strings(input: &mut Input<'_>) -> Result<StringTable, Fault> {
         return Err("the string table does not match the stored string lengths");
     }
     if ends.first() != Some(&0) {
-        return Err("the first entry of the string table is not empty");
+        return Err("the first entry of the string table must be the empty string, but is not");
     }
     Ok(StringTable { text: text.to_owned(), ends })
 }
@@ -240,7 +240,7 @@ fn decode_locations(
     if lines.len() == line_count {
         Ok((locations, lines))
     } else {
-        Err("the stored number of lines does not match the locations")
+        Err("the stored total of source lines differs from the number of lines in the profile's locations")
     }
 }
 
@@ -280,7 +280,7 @@ impl<'a> Input<'a> {
         let version = self.byte()?;
         if version != VERSION {
             self.unknown_version = Some(version);
-            return Err("the frame version is not supported");
+            return Err("the format version of the encoded profile is not supported");
         }
         let id = ProfileId(self.array()?);
         let service_name = std::str::from_utf8(self.reader.bytes()?).map_err(|_| "the service name is not UTF-8")?;
@@ -292,7 +292,7 @@ impl<'a> Input<'a> {
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
-        let (array, rest) = self.reader.rest.split_first_chunk::<N>().ok_or("it is cut short")?;
+        let (array, rest) = self.reader.rest.split_first_chunk::<N>().ok_or("the encoded profile is cut short")?;
         self.reader.rest = rest;
         Ok(*array)
     }
@@ -307,7 +307,7 @@ impl<'a> Input<'a> {
         self.reader.varint().map(unzigzag)
     }
 
-    /// Like [`signed`](Self::signed), for a number of one or two bytes whose length the CPU cannot predict.
+    /// Like [`signed`](Self::signed), but faster for numbers that take one or two bytes in no predictable pattern.
     #[inline(always)]
     fn short_signed(&mut self) -> Result<i64, Fault> {
         self.reader.short_varint().map(unzigzag)
@@ -339,7 +339,7 @@ impl<'a> Input<'a> {
 
     fn check_count(&self, count: u64, bytes_min: usize) -> Result<usize, Fault> {
         let most = (self.reader.rest.len() / bytes_min).min(u32::MAX as usize);
-        usize::try_from(count).ok().filter(|count| *count <= most).ok_or("an item count exceeds the remaining bytes")
+        usize::try_from(count).ok().filter(|count| *count <= most).ok_or("a list declares more items than the remaining bytes can hold")
     }
 
     fn items<T>(&mut self, bytes_min: usize, item: impl FnMut(&mut Self) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {

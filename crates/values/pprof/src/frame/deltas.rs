@@ -32,8 +32,8 @@ fn write_any(out: &mut Vec<u8>, items: &[u32], before: &[u32]) {
     });
 }
 
-/// Appends a full batch of [`RUN`] deltas. Returns false and appends nothing if the batch is
-/// shorter or a delta needs more than two bytes. The compiler vectorises the first loop.
+/// Appends the deltas of the first [`RUN`] items to `out`. Returns false and appends nothing if there are fewer items, or if a delta needs
+/// more than two bytes. The compiler vectorises the first loop.
 #[inline(always)]
 fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
     let (Some(items), Some(before)) = (items.first_chunk::<RUN>(), before.first_chunk::<RUN>()) else { return false };

@@ -1,8 +1,8 @@
 //! Completes stacks that the Go runtime truncated at the root, using other stacks of the same profile. The rule is in
 //! docs/compatibility/ingest.md#go-profiles.
 //!
-//! Take the 16 outermost locations of a truncated stack. If the same sequence occurs in another stack, a few positions away from its root,
-//! that stack shows the missing callers. The locations between the sequence and that root are added to the truncated stack.
+//! The 16 outermost locations of a truncated stack are searched for near the root of the other stacks. If another stack contains that
+//! sequence, its locations between the sequence and its root are the missing callers. They are added to the truncated stack.
 
 use std::ops::Range;
 
@@ -15,7 +15,8 @@ use crate::texts::StringBuffers;
 const WINDOW: usize = 24;
 /// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// Maximum distance, in locations, between the root of a stack and the sequence that matches the outermost locations of a truncated stack.
+/// A truncated stack is completed from another stack that contains its outermost locations. At most this many callers may be between those
+/// locations and the root of the other stack.
 const SHIFT_MAX: usize = WINDOW - KEY;
 /// Maximum number of other stacks that are chained together to complete one stack.
 const LINKS_MAX: usize = 56;
@@ -40,8 +41,8 @@ fn is_candidate(profile: &ScannedProfile, texts: StringBuffers<'_>) -> bool {
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// Says where the missing callers of a truncated stack are found. They are the `shift` outermost locations of the stacks in the group with
-/// the index `group`.
+/// Says where the missing callers of a truncated stack are found. `group` is the index of a group of stacks that share their outermost
+/// locations. The `shift` outermost of those locations are the missing callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,
@@ -80,18 +81,19 @@ impl<'a> Windows<'a> {
         Self { windows, of_sample }
     }
 
-    /// Whether `a` is preferred over `b` when both could supply the missing callers of a stack. The one that supplies more callers (the
-    /// larger `shift`) wins. In a tie, their locations are compared, starting at the root.
+    /// Compares two groups of stacks that could both supply the missing callers of a truncated stack, and returns whether `a` is preferred.
+    /// The group that supplies more callers is preferred. In a tie, the groups' locations are compared, starting at the root.
     fn is_before(&self, a: Owner, b: Owner) -> bool {
         let from_root = |owner: Owner| self.windows[owner.group as usize].iter().rev();
         a.shift > b.shift || (a.shift == b.shift && from_root(a).lt(from_root(b)))
     }
 
-    /// For each group of stacks, finds another group that contains its outermost [`KEY`] locations and has further callers above them. The
-    /// entry is `None` if there is no such group, so the stacks are treated as complete.
+    /// Finds the missing callers for each group of stacks with the same outermost locations. They come from another group that contains the
+    /// same [`KEY`] locations, with further callers above them. The entry is `None` if no such group exists, and the stacks are then
+    /// treated as complete.
     fn owners(&self) -> Vec<Option<Owner>> {
-        // Only the outermost `KEY` locations of a group are ever searched for. Give each distinct such sequence one entry, identified by
-        // the first group that has it.
+        // Build a hash table of the sequences to search for, which are the outermost `KEY` locations of each group of stacks. Groups with
+        // the same sequence share one entry, which is identified by the first of those groups.
         let mut wanted = ListInterner::new(self.windows.len());
         let ends_in = |end| move |group: u32| key(self.windows[group as usize], 0) == end;
         let groups = || (0u32..).zip(&self.windows);
@@ -114,8 +116,9 @@ impl<'a> Windows<'a> {
     fn into_missing(self) -> MissingRoots {
         let owners = self.owners();
         let mut locations = Vec::new();
-        // Completing one group can lead through a chain of other groups. For each group, record which group was being completed when it was
-        // last visited. This detects cycles without clearing the array for each chain.
+        // The missing callers of a group of stacks can come from a chain of other groups, and that chain can form a cycle. To detect
+        // cycles, mark each visited group with the index of the group that is being completed. The marks then need no clearing between
+        // chains.
         let mut visited_by = vec![usize::MAX; owners.len()];
         let follow = |group: usize| {
             let start = locations.len();
@@ -133,7 +136,7 @@ impl<'a> Windows<'a> {
     }
 }
 
-/// Returns the sequence of `KEY` locations that is `shift` locations away from the root of the stack.
+/// Returns `KEY` consecutive locations of a stack, after skipping its `shift` outermost locations.
 fn key(window: &Window, shift: usize) -> &Key {
     window[..WINDOW - shift].last_chunk().expect("a shift leaves room for a key")
 }

@@ -37,18 +37,19 @@ pub(crate) struct FrameWriter {
     /// Caches demangled names by the string index of the mangled name.
     demangled: HashMap<i64, StringRef, foldhash::fast::RandomState>,
     demangled_bytes: usize,
-    /// The output index of each input mapping. It has two entries, because locations that lack functions use a separate copy.
+    /// The output indexes of the input profile's mappings. Each input mapping has two entries, because locations without functions refer to
+    /// a separate copy of the mapping.
     mappings: Vec<u32>,
-    /// For each written mapping whose locations have functions, the translation of its addresses to a range that is the same in every
-    /// process.
+    /// For each output mapping, how to move its addresses to a range that is the same in every process. It is set only for mappings whose
+    /// locations have functions.
     rebases: Vec<Option<Rebase>>,
     functions: Vec<u32>,
     locations: Vec<u32>,
-    /// The inverse of `locations`: for each output location, its index in the input profile. It has one spare entry at the end, which
-    /// [`translate`] may overwrite.
+    /// The inverse of `locations`: for each output location, its index in the input profile. The array has one spare entry at the end,
+    /// which [`translate`] may overwrite.
     first_used: Vec<u32>,
     stacks: Vec<u32>,
-    /// Sample indexes, sorted by series.
+    /// The indexes of the input samples, sorted by the series in which they are stored.
     order: Vec<u32>,
 }
 
@@ -68,9 +69,9 @@ impl<'a> Source<'a> {
     }
 }
 
-/// How a service's samples are arranged in `FrameWriter::order`.
+/// Describes which range of the sorted sample indexes in `FrameWriter::order` belongs to each series of a service.
 struct SampleOrder {
-    /// For each series, the offset of its first sample in the order. One more entry marks the end of the last series.
+    /// For each series, the position of its first sample in `FrameWriter::order`. One more entry marks the end of the last series.
     starts: Vec<usize>,
     /// For each series, the number of distinct sets of sample labels that were combined into it.
     sets: Vec<u32>,
@@ -217,8 +218,8 @@ impl FrameWriter {
         SampleOrder { starts, sets }
     }
 
-    /// Writes the samples of one series, merging those with the same stack, span id and trace id. Such duplicates can exist only if
-    /// `has_sets` is true, which means that several sets of sample labels were combined into this series.
+    /// Writes the samples of one series, and merges those with the same stack, span id and trace id. `has_sets` is true if the series
+    /// combines samples that had different labels in the input. Only then can there be samples to merge.
     #[inline(never)]
     fn samples(
         &mut self,
@@ -443,8 +444,8 @@ fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used
         let known = &mut map[*index as usize];
         let is_new = *known == ABSENT;
         inverse[used] = *index;
-        // An entry holds either an assigned number, which is below `used`, or `ABSENT`, which is above it. `min` therefore assigns `used`
-        // only to entries that have no number yet.
+        // Assign `used` to the entry only if it has no number yet. `min` does that without a branch, because assigned numbers are below
+        // `used` and `ABSENT` is above it.
         *known = (*known).min(used as u32);
         *index = *known;
         used += usize::from(is_new);

@@ -17,8 +17,8 @@ use super::columns::{NodeNames, SHORT_NAMES_MAX};
 use crate::tree::{Reader, TreeDecodeError};
 use crate::varint::put_varint;
 
-/// A 128-bit hash of an encoded call trie (the paths of a tree without values). Call tries with the same id have the same paths and node
-/// ids in every process.
+/// A 128-bit hash of an encoded call trie, which holds the paths of a call tree without values. Call tries with the same hash have the same
+/// paths and node ids in every process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TrieId(pub [u8; 16]);
 
