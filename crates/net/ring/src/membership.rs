@@ -27,8 +27,8 @@ const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 pub struct MemberIdentity {
     /// The member's name, which is unique in the cluster and stays the same after a restart.
     pub id: MemberId,
-    /// Identifies this run of the process, and must differ at each start. The id of the write-ahead log that this run opens is a suitable
-    /// value.
+    /// An id that distinguishes this run of the process from earlier runs, so it must differ at each start. You can use the id of the
+    /// write-ahead log that this run opens.
     pub incarnation: Ulid,
     /// The roles that this process runs.
     pub roles: Vec<Role>,
@@ -38,8 +38,8 @@ pub struct MemberIdentity {
     pub zone: String,
     /// The location of the write-ahead log, if this process has one.
     pub log_url: Option<String>,
-    /// Whether this process's ingester adds an entry (a mark) to a tenant's catalog while it holds rows of that tenant. The entry directs
-    /// the tenant's queries to it.
+    /// Whether this process's ingester announces in a tenant's catalog that it holds rows of that tenant. Such a catalog entry is called a
+    /// mark. It directs the tenant's queries to this ingester.
     pub opens_marks: bool,
     /// The highest format version of catalogs and blocks that this process can read and that its settings allow. See
     /// [`Member::storage_format`].
@@ -53,7 +53,7 @@ pub struct MemberIdentity {
 #[derive(Debug)]
 pub struct Membership {
     registrar: Arc<Registrar>,
-    /// Cancelled when the background task has stopped writing.
+    /// Cancelled when the task that renews the lease has stopped writing to the member store.
     done: CancellationToken,
     _stop: DropGuard,
 }
@@ -84,8 +84,8 @@ impl Membership {
         registrar.shared.tasks.spawn("ring keeper", &registrar.stop, async move {
             Arc::clone(&running).run().await;
             drop(until_done);
-            // Wait here, because a task that returns early is reported as failed. Another process has taken over this id, so there is no
-            // lease to renew. The method `superseded` reports the takeover.
+            // Another process has taken over this member id, so there is no lease to renew. Wait instead of returning, because a task that
+            // returns early is reported as failed. Callers learn of the takeover from `wait_until_superseded`.
             running.stop.cancelled().await;
         });
         let _stop = registrar.stop.clone().drop_guard();
@@ -109,15 +109,15 @@ impl Membership {
         self.registrar.update(|own| own.state = state).await
     }
 
-    /// Publishes this process's changing values, such as the newest catalog format that it has seen, to the other members. They replace the
-    /// values published before.
+    /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
+    /// format that it has seen. The new announcement replaces the previous one.
     #[boxed]
     pub async fn announce(&self, announcement: &MemberAnnouncement) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
-    /// Stops or resumes accepting writes. Returns since when the member has been read-only, in Unix milliseconds; a repeated call keeps the
-    /// earlier time.
+    /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it
+    /// accepts pushes. A repeated call does not change that time.
     #[boxed]
     pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let now = self.registrar.now_ms();
@@ -129,7 +129,7 @@ impl Membership {
         Ok(self.registrar.own.lock().await.read_only_since_ms)
     }
 
-    /// Removes this process from the ring. After an error, it remains a member that is not alive.
+    /// Removes this process from the ring. If the removal fails, the process stays in the member list and is shown as down.
     #[boxed]
     pub async fn leave(self) -> Result<(), RingError> {
         self.end(true).await
@@ -256,8 +256,8 @@ impl Registrar {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
             }
-            // Remember the tokens (positions on the hash ring) only if the commit succeeds. If the members have changed meanwhile, these
-            // tokens would divide the ring unevenly.
+            // Choose this member's tokens, which are its positions on the hash ring. Save them only after the commit has succeeded. A
+            // failed commit means that the member list may have changed, and these tokens would then divide the ring unevenly.
             let tokens = self.tokens(own, &view);
             let renewed_at = self.shared.now();
             let lease = self.ensure_lease(own).await?;
@@ -397,14 +397,14 @@ impl Registrar {
         let view = self.view().await?;
         let id = own.id().clone();
         let Some(stored) = view.members.get(&id) else {
-            warn!(member = %id, "this process is missing from the ring (it was removed as lost, or etcd lost its data); registering again");
+            warn!(member = %id, "this process is missing from the ring (another member removed it as dead, or etcd lost its data); registering again");
             return self.register(own, false).await;
         };
         if stored.value.incarnation != own.instance.incarnation {
             return Err(self.mark_superseded(&id));
         }
         if view.epoch() < self.shared.snapshot().epoch() {
-            warn!(member = %id, "etcd has an older member list than before, probably from a backup; registering this process again");
+            warn!(member = %id, "the member list in etcd went back to an older version, probably because etcd was restored from a backup; registering this process again");
             return self.register(own, false).await;
         }
         if own.lease.is_some() && view.is_healthy(&stored.value) {
@@ -415,8 +415,8 @@ impl Registrar {
         let lease = self.ensure_lease(own).await?;
         let transaction = Transaction {
             guards: vec![
-                // Other members may have joined while this process was down, without waiting for it to see them. This precondition fails if
-                // the member list has changed since `view`. So the list version (epoch) that is recorded below includes all those members.
+                // Other members may have joined while this process was shown as down. This precondition makes the transaction fail if the
+                // member list has changed since `view` was read. So after a success, `view` certainly includes all those members.
                 RevisionPrecondition::Epoch(view.epoch_revision()),
                 RevisionPrecondition::Member(id.clone(), stored.revision),
                 RevisionPrecondition::Alive(id.clone(), view.alive_revision(&id)),
@@ -479,9 +479,9 @@ impl Registrar {
         Err(RingError::Contended)
     }
 
-    /// After the store has lost its data, writes back the registration of one member that has not registered again by itself. Other
-    /// ingesters can then recover that member's write-ahead log, and newly started processes query it for its rows. Every member tries this
-    /// at each heartbeat, and the first one wins.
+    /// Writes back the registration of one member that the member store (etcd) has lost, and that has not registered again by itself. Other
+    /// ingesters can then recover that member's write-ahead log, and newly started processes can query its rows. Every member tries this at
+    /// each heartbeat, and only the first attempt takes effect.
     async fn restore(&self) {
         let Some(member) = self.shared.remembered().into_iter().next() else { return };
         let view = self.shared.view();
@@ -497,7 +497,7 @@ impl Registrar {
         };
         match self.store.commit(transaction).await {
             Ok(true) => {
-                warn!(member = %member.id, "restored the registration of a member that etcd had lost; the member counts as down")
+                warn!(member = %member.id, "restored the registration of a member that etcd had lost; that member is shown as down until it registers again itself")
             }
             // Another member changed the ring first.
             Ok(false) => {}
@@ -520,7 +520,7 @@ impl Registrar {
                 }
                 Ok(false) => {}
                 Err(error) => {
-                    warn!(member = %member.id, %error, "cannot remove a lost member from the ring; will retry");
+                    warn!(member = %member.id, %error, "cannot remove a dead member from the ring; will retry");
                     return;
                 }
             }
@@ -528,7 +528,8 @@ impl Registrar {
     }
 }
 
-/// A transaction that removes a member if it is still as in `view`. It fails if the member has registered again or is alive again.
+/// Builds a transaction that removes a member from the ring. The transaction fails if the member has registered again or has come back to
+/// life since `view` was read.
 pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -> Transaction {
     Transaction {
         guards: vec![

@@ -25,7 +25,7 @@ const HISTORY_MAX: usize = 1024;
 #[derive(Clone, Debug)]
 pub struct MemoryStore {
     keys: Arc<Mutex<Keys>>,
-    /// Notifies watches of every change. The value is irrelevant.
+    /// Wakes the watch streams whenever a key changes. The number in the channel has no meaning.
     changed: watch::Sender<u64>,
 }
 

@@ -28,7 +28,7 @@ pub fn ring_admin_routes(ring: RingHandle) -> Router {
     Router::new().route("/ring", get(show)).route("/ring/forget", post(forget)).with_state(ring)
 }
 
-/// The answer of `GET /ring?format=json`.
+/// Builds the description of all cluster members that `GET /ring?format=json` returns.
 pub fn build_ring_report(ring: &RingHandle) -> RingReport {
     let snapshot = ring.snapshot();
     let mut shares: BTreeMap<&MemberId, BTreeMap<String, f64>> = BTreeMap::new();

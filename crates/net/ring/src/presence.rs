@@ -11,7 +11,8 @@ use std::time::Duration;
 use flamelake_runtime::clock::{DualClockInstant, SharedClock};
 use parking_lot::Mutex;
 
-/// Tracks since when the store has shown this process as alive without a break. Holds `None` while the store may show it as down.
+/// Tracks the current uninterrupted period during which the member store (etcd) has shown this process as alive. Holds `None` while the
+/// store may show this process as down.
 #[derive(Debug, Default)]
 pub(crate) struct LivenessTracker(Mutex<Option<LivenessPeriod>>);
 
@@ -38,8 +39,8 @@ impl LivenessTracker {
         *self.0.lock() = None;
     }
 
-    /// Whether the member list with version number `epoch` certainly has every member. This process's lease must still be valid, and the
-    /// list must include all members that joined before the lease began.
+    /// Whether the member list with version number `epoch` is certain to contain every member of the cluster. That requires two things:
+    /// this process's lease is still valid, and the list is not older than that lease.
     pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
         self.0.lock().is_some_and(|stay| epoch >= stay.first_epoch && stay.renewed_at.elapsed(clock) < lease_ttl)
     }

@@ -66,17 +66,17 @@ impl Ring {
         Ok(Self { handle: RingHandle { shared, store }, stop })
     }
 
-    /// Returns a handle for lookups.
+    /// Returns a handle through which other components read the member list.
     pub fn handle(&self) -> RingHandle {
         self.handle.clone()
     }
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).
     #[boxed]
-    pub async fn join(&self, instance: MemberIdentity, state: State) -> Result<Membership, RingError> {
+    pub async fn join(&self, identity: MemberIdentity, state: State) -> Result<Membership, RingError> {
         let shared = Arc::clone(&self.handle.shared);
         let store = Arc::clone(&self.handle.store);
-        Membership::join(shared, store, instance, state).await
+        Membership::join(shared, store, identity, state).await
     }
 
     /// Stops watching the store for changes. Existing handles keep returning the last known member list.
@@ -180,11 +180,11 @@ impl RingHandle {
     #[boxed]
     pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
         let view = View::from(self.store.list().await?);
-        let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
+        let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members")))?;
         let member = Arc::clone(&member.value);
         if view.is_healthy(&member) {
             return Err(RingError::Refused(format!(
-                "cannot remove {id} because it is still alive: stop it, or wait until its lease has expired"
+                "cannot remove the cluster member {id} because it is still alive: stop it, or wait until its lease has expired"
             )));
         }
         if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.log_is_shared()) {
@@ -243,7 +243,7 @@ fn audit_forget(committed: bool, member: &MemberId, what: ForgetOutcome) -> Resu
 
 fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
     RingError::Refused(format!(
-        "the log of {id} is on its own disk ({log_url}), which only this member can read: start it again. If that disk is lost for good, \
+        "cannot remove the member {id}: its write-ahead log is on its own disk ({log_url}), which only this member can read. Start the member again. If that disk is lost for good, \
          `flamelake ring --forget {id} --accept-loss` removes the member, and its profiles that are not yet in blocks are lost \
          (docs/runbooks/members.md#a-volume-is-lost)"
     ))

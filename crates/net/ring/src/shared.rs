@@ -28,7 +28,8 @@ pub(crate) struct Shared {
     snapshot: ArcSwap<RingSnapshot>,
     changed: watch::Sender<u64>,
     state: Mutex<ReaderState>,
-    /// Notified when this process's keys in the store are missing, or were written by another run of a process with the same id.
+    /// Notified when this process's registration or liveness record is missing from the member store. Also notified when another process
+    /// with the same member id has overwritten them.
     pub(crate) own_keys_changed: Notify,
     /// The background tasks that watch the member list and keep this process registered.
     pub(crate) tasks: BackgroundTasks,
@@ -37,9 +38,11 @@ pub(crate) struct Shared {
 
 #[derive(Debug, Default)]
 struct ReaderState {
-    /// The store's keys as last read. If they are implausible, the member list that lookups use does not reflect them yet.
+    /// The keys of the member store (etcd), as last read. If they look like data loss, for example because most members have vanished,
+    /// lookups keep using the previous member list.
     view: View,
-    /// Since when (on the monotonic clock) the keys last read have been left unused because they are implausible.
+    /// The monotonic time at which this process began to ignore the member store's keys, because they look like data loss. `None` while the
+    /// keys are in use.
     held_since: Option<Duration>,
     /// For each member that is down: the id of its last run, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
@@ -52,7 +55,8 @@ struct ReaderState {
 }
 
 impl ReaderState {
-    /// Remembers the members with a log that are missing because the store was wiped or restored from an old backup.
+    /// Remembers the members that have vanished because the member store was wiped or restored from an old backup. Only members that have a
+    /// write-ahead log are remembered.
     fn remember(&mut self, before: &RingSnapshot) {
         let origin = self.view.origin.as_ref().map(|stored| stored.value);
         let is_another = self.origin.is_some() && origin != self.origin;
@@ -60,8 +64,8 @@ impl ReaderState {
             let with_log = before.members().iter().filter(|seen| seen.member.log_url.is_some());
             self.remembered.extend(with_log.map(|seen| (seen.member.id.clone(), Arc::clone(&seen.member))));
         }
-        // The origin is the random id of the store's contents, and older releases do not write it. So a missing origin does not indicate
-        // data loss if the store has members.
+        // `origin` is a random id that the first member writes into an empty store, so a changed id reveals data loss. Older releases do
+        // not write this id. So if the store has members, a missing id is normal.
         if origin.is_some() || !self.view.members.is_empty() {
             self.origin = origin;
         }
@@ -112,20 +116,21 @@ impl Shared {
         self.state.lock().view.clone()
     }
 
-    /// The members that the store has lost, except this process.
+    /// Returns the other members whose registrations have vanished because the member store (etcd) lost its data.
     pub(crate) fn remembered(&self) -> Vec<Arc<Member>> {
         let state = self.state.lock();
         let own = state.own.as_ref().map(|(id, _)| id);
         state.remembered.values().filter(|member| own != Some(&member.id)).cloned().collect()
     }
 
-    /// Sets this process's member id and the id of its current run. From now on, changes of the store are checked for the loss of its keys.
+    /// Sets this process's member id and the id of its current run. From now on, each update from the member store is checked to see
+    /// whether this process is still registered.
     pub(crate) fn set_own(&self, own: Option<(MemberId, Ulid)>) {
         self.state.lock().own = own;
     }
 
-    /// Makes `view` the member list that lookups use, unless it is implausible. In that case, the old list stays, and the result is the
-    /// time after which to call [`retry_held_view`](Self::retry_held_view).
+    /// Makes `view` the member list that lookups use, and returns `None`. If `view` looks like data loss in the member store, the old list
+    /// stays in use instead. The result is then the time to wait before calling [`retry_held_view`](Self::retry_held_view).
     pub(crate) fn publish(&self, view: View) -> Option<Duration> {
         let now = self.clock.monotonic();
         self.record_contact();
@@ -151,7 +156,7 @@ impl Shared {
             if !left.is_zero() {
                 return Some(left);
             }
-            warn!(doubt, "ring.drop-grace has passed; now using the changed member list from etcd");
+            warn!(doubt, "the member list in etcd still looks as if etcd had lost data, but the waiting time (ring.drop-grace) has passed; using that list now");
         }
         state.held_since = None;
         self.accept(&mut state, &before, now);

@@ -12,7 +12,7 @@ use crate::token_ring::TokenRing;
 /// A member's registration together with its current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The registration.
+    /// The data that the member has registered, such as its id, address and roles.
     pub member: Arc<Member>,
     /// Whether the member holds a valid lease.
     pub healthy: bool,
@@ -24,8 +24,8 @@ pub struct MemberStatus {
 
 impl MemberStatus {
     /// Creates the status of a member. [`RingSnapshot::new`] later determines whether the member can read the storage format.
-    pub fn new(member: Arc<Member>, healthy: bool, forget: bool) -> Self {
-        Self { member, healthy, forget, is_outdated: false }
+    pub fn new(member: Arc<Member>, healthy: bool, is_recovery_requested: bool) -> Self {
+        Self { member, healthy, forget: is_recovery_requested, is_outdated: false }
     }
 
     /// Whether the member can be given work: it is alive and `ACTIVE`, and can read the storage format.
@@ -39,8 +39,8 @@ impl MemberStatus {
     }
 }
 
-/// The hash ring of the members that have one role. The hash ring numbers its members from 0, and `members` maps these numbers to indices
-/// in the full member list.
+/// The hash ring of all members with one role, such as all ingesters. `ring` identifies its members by the numbers 0, 1, 2 and so on.
+/// `members[n]` is the index of member `n` in the full member list.
 #[derive(Clone, Debug, Default)]
 struct RoleRing {
     members: Vec<usize>,
@@ -51,7 +51,7 @@ struct RoleRing {
 #[derive(Clone, Debug, Default)]
 pub struct RingSnapshot {
     epoch: u64,
-    /// Sorted by id.
+    /// All members of the cluster, sorted by id.
     members: Vec<MemberStatus>,
     ingesters: RoleRing,
     gateways: RoleRing,
@@ -103,21 +103,21 @@ impl RingSnapshot {
         self.ingesters.neighbours(&self.members, key, count, MemberStatus::takes_writes)
     }
 
-    /// Returns up to `count` ingesters that accept writes for a service, in order of preference. The service's tenant is assigned
-    /// `tenant_shards` ingesters. These come first, followed by their neighbours on the hash ring as fallbacks.
+    /// Returns up to `count` ingesters that accept pushes for a service, in order of preference. The first ones are the
+    /// `tenant_ingester_count` ingesters that are assigned to the tenant. Their neighbours on the hash ring follow as fallbacks.
     pub fn ingesters_for_service(
         &self,
         tenant: &TenantId,
         service: &str,
-        tenant_shards: usize,
+        tenant_ingester_count: usize,
         count: usize,
     ) -> Vec<Arc<Member>> {
         // If the tenant may use all ingesters, there is no subset to choose. Look up the service directly on the hash ring.
-        if tenant_shards >= self.ingesters.members.len() {
+        if tenant_ingester_count >= self.ingesters.members.len() {
             return self.ingesters_for(RingHash::for_service(tenant, service), count);
         }
-        let mut members = self.ingesters_for(RingHash::for_first_ingester(tenant), tenant_shards.max(count));
-        let shards = tenant_shards.min(members.len());
+        let mut members = self.ingesters_for(RingHash::for_first_ingester(tenant), tenant_ingester_count.max(count));
+        let shards = tenant_ingester_count.min(members.len());
         // Sort by a hash of service and ingester (rendezvous hashing). When the tenant gets more ingesters, a service either stays or moves
         // to one of the new ones.
         members[..shards].sort_by_cached_key(|member| RingHash::for_service_and_member(service, member.id.as_str()));

@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A routing rule: the profiles of a tenant or service with timestamps from `from_s` to `until_s` are spread over at least `shards`
-/// ingesters. A published rule is never changed or withdrawn.
+/// A routing rule that spreads the profiles of one tenant or service over at least `shards` ingesters. It applies to profiles with
+/// timestamps between `from_s` and `until_s`. A published rule is never changed or withdrawn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IngesterSpread {
     /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring ([`RingHash`](crate::RingHash)).

@@ -26,7 +26,7 @@ pub type LeaseId = i64;
 pub struct VersionedValue<T> {
     /// The decoded value.
     pub value: T,
-    /// The revision at which it was written.
+    /// The revision of the member store at which the value was last written.
     pub revision: Revision,
 }
 
@@ -51,7 +51,8 @@ pub enum KeyChange {
 pub struct KeyListing {
     /// The revision of the store.
     pub revision: Revision,
-    /// Every existing key, expressed as a change to an empty store.
+    /// All keys that exist in the member store. Each is given as the change that would create it, so that listings and watches can share
+    /// code.
     pub keys: Vec<KeyChange>,
 }
 

@@ -17,11 +17,11 @@ pub struct TokenRing {
 impl TokenRing {
     /// Builds the ring from each member's tokens (positions on the hash ring) and zone. A duplicate token goes to the first member that has
     /// it, so pass the members sorted by id.
-    pub fn new<'a>(members: impl IntoIterator<Item = (&'a [u32], &'a str)>) -> Self {
+    pub fn new<'a>(tokens_and_zone_per_member: impl IntoIterator<Item = (&'a [u32], &'a str)>) -> Self {
         let mut tokens = Vec::new();
         let mut zones = Vec::new();
         let mut names = Vec::new();
-        for (number, (own, zone)) in members.into_iter().enumerate() {
+        for (number, (own, zone)) in tokens_and_zone_per_member.into_iter().enumerate() {
             tokens.extend(own.iter().map(|token| (*token, number as u32)));
             let zone_number = names.iter().position(|name| *name == zone).unwrap_or_else(|| {
                 names.push(zone);
@@ -34,16 +34,16 @@ impl TokenRing {
         Self { tokens, zones, zone_count: names.len() }
     }
 
-    /// Returns the index of the first member, clockwise from the position `key`, for which `usable` returns true.
-    pub fn first_usable_member(&self, key: RingHash, usable: impl Fn(usize) -> bool) -> Option<usize> {
-        self.clockwise(key).find(|member| usable(*member))
+    /// Returns the index of the first member, clockwise from the position `key`, for which `is_usable` returns true.
+    pub fn first_usable_member(&self, key: RingHash, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
+        self.clockwise(key).find(|member| is_usable(*member))
     }
 
     /// Up to `count` distinct usable members: the one that [`first_usable_member`](Self::first_usable_member) returns, then its neighbours clockwise.
     ///
     /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
     /// smaller `count` is a prefix of the result for a larger one.
-    pub fn neighbours(&self, key: RingHash, count: usize, usable: impl Fn(usize) -> bool) -> Vec<usize> {
+    pub fn neighbours(&self, key: RingHash, count: usize, is_usable: impl Fn(usize) -> bool) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
         // With several zones, the next member of a zone can be anywhere on the ring, so all members are collected first.
         let enough = if one_zone { count } else { usize::MAX };
@@ -57,7 +57,7 @@ impl TokenRing {
             if !seen[member] {
                 seen[member] = true;
                 unseen -= 1;
-                if usable(member) {
+                if is_usable(member) {
                     found.push(member);
                 }
             }
@@ -81,7 +81,8 @@ impl TokenRing {
         picked
     }
 
-    /// The owners of all tokens, starting at the key and going once around the ring. A member appears once per token.
+    /// Walks once around the hash ring from the position `key`, and yields the index of the member that owns each token. A token is a
+    /// position on the ring. A member has many tokens, so it appears many times.
     fn clockwise(&self, key: RingHash) -> impl Iterator<Item = usize> {
         let start = self.tokens.partition_point(|(token, _)| *token < key.0);
         self.tokens[start..].iter().chain(&self.tokens[..start]).map(|(_, member)| *member as usize)

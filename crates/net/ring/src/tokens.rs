@@ -12,32 +12,32 @@ use crate::member::{Member, RING_TOKENS_PER_MEMBER_MAX};
 /// The number of keys on the ring.
 pub(crate) const RING_SIZE: u64 = 1 << 32;
 
-/// Returns the sorted tokens (positions on the hash ring) for the member `joining`. They are its previous tokens `kept`, trimmed or
-/// extended to `count`. `others` are the remaining members, in any order.
+/// Chooses `token_count` positions on the hash ring (tokens) for a joining member, and returns them sorted. It starts from the member's
+/// `previous_tokens`, and removes or adds tokens as needed. `other_members` may be in any order.
 ///
-/// Returns fewer than `count` tokens only if the ring is full.
-pub fn choose_ring_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Member]) -> Vec<u32> {
-    let count = count.clamp(1, RING_TOKENS_PER_MEMBER_MAX);
-    let mut kept = trim(kept, count);
-    let seed = xxhash_rust::xxh3::xxh3_64(joining.as_bytes());
+/// Returns fewer tokens only if the ring is full.
+pub fn choose_ring_tokens(joining_member_id: &str, previous_tokens: &[u32], token_count: usize, other_members: &[&Member]) -> Vec<u32> {
+    let token_count = token_count.clamp(1, RING_TOKENS_PER_MEMBER_MAX);
+    let mut kept = trim(previous_tokens, token_count);
+    let seed = xxhash_rust::xxh3::xxh3_64(joining_member_id.as_bytes());
     let mut all: Vec<(u32, usize)> = Vec::new();
-    for (owner, member) in others.iter().enumerate() {
+    for (owner, member) in other_members.iter().enumerate() {
         all.extend(member.tokens.iter().map(|token| (*token, owner)));
     }
     if all.is_empty() {
-        return if kept.len() == count { kept } else { spread_evenly(count, seed) };
+        return if kept.len() == token_count { kept } else { spread_evenly(token_count, seed) };
     }
-    let mine = others.len();
+    let mine = other_members.len();
     all.extend(kept.iter().map(|token| (*token, mine)));
     all.sort_unstable();
     all.dedup_by_key(|(token, _)| *token);
-    let owners = others.iter().filter(|member| !member.tokens.is_empty()).count() as u64;
+    let owners = other_members.iter().filter(|member| !member.tokens.is_empty()).count() as u64;
     let mut shares = Shares::of(&all, mine + 1, seed);
-    // The number of ring positions that the member still needs for an equal share of the ring. Each token that remains to be placed takes
-    // an equal part of them.
+    // `wanted` is the number of ring positions that the joining member still needs to own an equal share of the ring. These positions are
+    // divided evenly among the tokens that are still to be placed.
     let mut wanted = (RING_SIZE / (owners + 1)).saturating_sub(shares.by_owner[mine]);
-    while kept.len() < count {
-        let left = (count - kept.len()) as u64;
+    while kept.len() < token_count {
+        let left = (token_count - kept.len()) as u64;
         let Some((token, took)) = shares.cut(wanted.div_ceil(left).max(1), mine) else { break };
         wanted = wanted.saturating_sub(took);
         kept.push(token);
@@ -64,8 +64,8 @@ fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     tokens
 }
 
-/// A range of the hash ring that one member owns. Ranges are ordered by length so that the largest is on top of a heap. Ties are broken
-/// differently for each joining member.
+/// A range of the hash ring that one member owns. Ranges are ordered by length, so that the longest is on top of a heap. Ranges of equal
+/// length are ordered by `tie`, a pseudo-random number that depends on the joining member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Range {
     len: u64,

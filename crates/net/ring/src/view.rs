@@ -62,8 +62,8 @@ impl View {
         self.alive.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation)
     }
 
-    /// Builds the member list that lookups use. Its epoch (version number) is at least `epoch_floor`, so that callers never see the epoch
-    /// decrease. `remembered` are members that the store has lost; they are included as down.
+    /// Builds the member list that lookups use. Its version number is at least `epoch_floor`, so that callers never see the version
+    /// decrease. `remembered` holds members that vanished when the member store lost data. They are included and shown as down.
     pub(crate) fn snapshot<'a>(
         &self,
         epoch_floor: u64,
@@ -95,7 +95,8 @@ pub(crate) fn find_anomaly(before: &RingSnapshot, view: &View) -> Option<String>
         seen.healthy && view.members.get(&seen.member.id).is_some_and(|m| view.is_healthy(&m.value))
     };
     let still = members.iter().filter(still).count();
-    // A single process that stops is not suspicious, even if it was the only one.
+    // The list is implausible if more than half of the live members have lost their lease. The loss of just one member is always plausible,
+    // even if it was the only member.
     if still * 2 < healthy && healthy - still > 1 {
         return Some(format!("{} of {healthy} live members lost their lease at once", healthy - still));
     }

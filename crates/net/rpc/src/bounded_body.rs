@@ -116,8 +116,10 @@ struct Discarding {
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
 
 impl<B> BoundedBody<B> {
-    /// gRPC bodies on HTTP/2 have no time limits, because a stream can be idle for good reasons and pings detect dead peers. HTTP/1.1 has
-    /// no pings, so the limits apply there even with a gRPC content type.
+    /// Wraps a request body in the port's time and memory limits.
+    ///
+    /// gRPC bodies on HTTP/2 get no time limits, because a stream may legitimately be idle, and pings detect dead peers. HTTP/1.1 has no
+    /// pings, so the time limits apply there even with a gRPC content type.
     pub(crate) fn new(body: B, share: Arc<BodyShare>, version: Version, headers: &HeaderMap) -> Self {
         let content_type = headers.get(header::CONTENT_TYPE);
         let grpc = content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"));

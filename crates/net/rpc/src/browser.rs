@@ -66,8 +66,8 @@ fn is_own_origin(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
     let forwarded_port = headers.get(FORWARDED_PORT).and_then(|port| port.to_str().ok());
     server_names(uri, headers).any(|name| {
         let (own_host, own_port) = host::split(name);
-        // A host name without a port implies the default port of the scheme. A proxy may have changed the scheme, so accept any origin
-        // without a port.
+        // Compare the ports. If the request does not reveal this server's port, the browser used the default port of HTTP or HTTPS. A proxy
+        // may have changed the scheme, so either default is accepted: the origin must simply name no port.
         let is_own_port = match own_port.or(forwarded_port) {
             Some(own) => own == port,
             None => explicit_port.is_none(),

@@ -23,7 +23,7 @@ impl Codec {
         match self {
             Self::Proto => metered::decode_within_memory_limit(body, &memory).map_err(|error| match error.code {
                 ErrorCode::InvalidArgument => {
-                    StatusError::invalid_argument(format!("unmarshal message: {}", error.message))
+                    StatusError::invalid_argument(format!("cannot unmarshal message: the request is not valid protobuf for this method: {}", error.message))
                 }
                 _ => error,
             }),
@@ -84,12 +84,12 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Resu
     metered::reserve_memory_for_json(body, memory, metered::STEP_BYTES)?;
     serde_json::from_slice(body).or_else(|error| {
         metered::reserve_memory_for_json(body, memory, TREE_VALUE_BYTES)?;
-        decode_lenient(body).ok_or_else(|| StatusError::invalid_argument(format!("unmarshal message: {error}")))
+        decode_lenient(body).ok_or_else(|| StatusError::invalid_argument(format!("cannot unmarshal message: the request is not valid JSON for this method: {error}")))
     })
 }
 
-/// The generated deserialisers reject two forms that proto3 JSON allows: `null` for an unset field, and integers written as `1.0` or `1e3`.
-/// Clients do not send them on hot paths, so they are handled in a second pass that does not slow down the first.
+/// Decodes JSON that the strict, generated deserialisers have rejected. They reject two forms that proto3 JSON allows: `null` for an unset
+/// field, and integers written as `1.0` or `1e3`. These forms are rare, so only they pay for this slower second attempt.
 fn decode_lenient<M: DeserializeOwned>(body: &[u8]) -> Option<M> {
     let value: Value = serde_json::from_slice(body).ok()?;
     serde_json::from_value(normalise(value)).ok()

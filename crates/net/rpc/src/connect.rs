@@ -40,7 +40,8 @@ use crate::{HttpError, RequestContext, RequestMemory, RpcError, Tenancy, Tenants
 
 const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-collect-diagnostics");
 
-/// An allowance for gRPC framing on top of a message limit, so that the limit applies to the message itself in every protocol.
+/// Extra bytes that a request body may have beyond the message size limit. They leave room for gRPC's framing, so that a message of the
+/// maximum size is accepted in every protocol.
 const FRAMING_BYTES_MAX: usize = 1024;
 
 /// Maximum length of an error message in gRPC. gRPC sends an error message twice in its trailers, in percent-encoding and in base64. Many
@@ -111,14 +112,15 @@ pub(crate) fn error_response(error: &StatusError, request_headers: &HeaderMap) -
     connect_error(error).into_http_response(request_headers).map(into_axum)
 }
 
-/// Like [`error_response`], but with an explicit HTTP status, in protocols that use one for errors.
+/// Like [`error_response`], but uses the HTTP status of `refused`. gRPC ignores that status, because it reports errors with status 200.
 pub(crate) fn refusal(refused: &HttpError, request_headers: &HeaderMap) -> Response<Body> {
     connect_error(&refused.error).with_http_status(refused.status).into_http_response(request_headers).map(into_axum)
 }
 
 fn into_axum(body: ConnectRpcBody) -> Body {
     match body {
-        // Unwrap the body, because only the inner one knows its length. Otherwise every response would use chunked encoding.
+        // Take the inner body out of the library's wrapper, because the wrapper does not report the body's length. Without a length, every
+        // response would use chunked encoding.
         ConnectRpcBody::Full(body) => Body::new(body),
         body => Body::new(body),
     }

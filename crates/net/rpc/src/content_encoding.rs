@@ -25,9 +25,10 @@ const STEP_BYTES: usize = 16 << 10;
 pub enum ContentEncoding {
     /// Gzip (RFC 1952). Several concatenated gzip streams are accepted too.
     Gzip,
-    /// RFC 1950 (zlib), or raw RFC 1951, which some clients send under this name.
+    /// Deflate with a zlib header (RFC 1950). Raw deflate without the header (RFC 1951) is accepted too, because some clients send it under
+    /// the same name.
     Deflate,
-    /// RFC 8878, with one or several frames.
+    /// Zstandard (RFC 8878). Several concatenated zstd frames are accepted too.
     Zstd,
 }
 
@@ -118,14 +119,14 @@ impl ContentEncoding {
     ///
     /// # Errors
     /// Fails with [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
-    pub fn decompress(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
+    pub fn decompress(self, compressed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
         let damaged = EncodingError::Damaged(self.name());
         match self {
-            Self::Gzip => read(flate2::bufread::MultiGzDecoder::new(packed), packed.len(), bytes_max),
-            Self::Deflate => return inflate(packed, bytes_max),
-            Self::Zstd => zstd::stream::read::Decoder::with_buffer(packed).and_then(|mut decoder| {
+            Self::Gzip => read(flate2::bufread::MultiGzDecoder::new(compressed), compressed.len(), bytes_max),
+            Self::Deflate => return inflate(compressed, bytes_max),
+            Self::Zstd => zstd::stream::read::Decoder::with_buffer(compressed).and_then(|mut decoder| {
                 decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
-                read(decoder, packed.len(), bytes_max)
+                read(decoder, compressed.len(), bytes_max)
             }),
         }
         .map_err(|_| damaged)?

@@ -15,7 +15,7 @@ pub(crate) enum Protocol {
     GrpcWeb,
 }
 
-/// A supported content type. The response is labelled with its canonical spelling.
+/// A content type that RPC paths accept. Clients may spell it in several ways; the response always uses the spelling in `canonical`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ContentType {
     pub(crate) protocol: Protocol,

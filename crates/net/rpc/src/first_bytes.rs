@@ -19,7 +19,7 @@ const PREFACE_BYTES: usize = 24;
 pub(crate) struct FirstBytesTimeout<S> {
     stream: S,
     read: usize,
-    /// `None` once the first bytes have arrived.
+    /// The timer by which the first bytes of the connection must arrive. `None` once they have arrived.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 

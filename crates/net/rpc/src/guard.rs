@@ -93,8 +93,8 @@ pub(crate) async fn check(
         request.extensions_mut().insert(ManageableTenants(own_tenants));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
-    // An access token that is valid for several tenants does not imply one tenant. If the request names no tenant and the handler needs
-    // one, the handler returns 401. The code below replaces that response with one that explains the cause.
+    // If an access token is valid for several tenants, the request itself must name the tenant. If it names none, a handler that needs a
+    // tenant returns 401. That would suggest a bad token, so the code below replaces the response with one that explains the real cause.
     let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();
     let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
     let headers = request.headers_mut();
@@ -156,9 +156,9 @@ pub(crate) fn error_response(error: StatusError, method: &Method, headers: &Head
     response
 }
 
-/// Chooses the `WWW-Authenticate` challenge. For `Basic`, a browser prompts its user, remembers the password and sends it with later
-/// requests, which suits people who open a page such as `/ring`. Scripts such as the web UI prompt for the token themselves, and identify
-/// themselves with `X-Requested-With`.
+/// Chooses the `WWW-Authenticate` challenge of a 401 response. A person who opens a page such as `/ring` gets `Basic`, so that the browser
+/// prompts for a password and remembers it. All other requests get `Bearer`. This includes the web UI, which prompts for a token itself and
+/// is recognised by `X-Requested-With`.
 fn challenge(method: &Method, headers: &HeaderMap) -> HeaderValue {
     match method == Method::GET && !headers.contains_key("x-requested-with") {
         true => HeaderValue::from_static("Basic realm=\"flamelake\""),

@@ -1,4 +1,5 @@
-//! `grpc.health.v1.Health`: `Check` in every protocol of the port, `Watch` over gRPC.
+//! The standard gRPC health service, `grpc.health.v1.Health`. Its method `Check` is served in every RPC protocol of the port, and `Watch`
+//! only over gRPC.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -25,7 +25,7 @@ use crate::{HttpError, RequestMemory};
 pub(crate) const INLINE_BYTES_MAX: usize = 32 << 10;
 
 tokio::task_local! {
-    /// Whether the call that [`drive`] is polling wants to continue on a blocking thread.
+    /// Set by an RPC handler to request that it continues on a blocking thread. [`drive`] reads it after each poll of the call.
     static WANTS_THREAD: Cell<bool>;
 }
 
@@ -76,7 +76,8 @@ where
     })
 }
 
-/// Makes [`drive`] run the code that follows, up to the next wait, on a blocking thread. Outside of `drive`, it does nothing.
+/// Moves the calling RPC handler to a blocking thread until the handler next has to wait. This works only if [`drive`] is polling the
+/// handler. Otherwise it does nothing.
 pub(crate) async fn leave_async_thread() {
     let mut is_waiting = WANTS_THREAD.try_with(|wants| wants.set(true)).is_ok();
     poll_fn(|context| {

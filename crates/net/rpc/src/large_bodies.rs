@@ -31,7 +31,7 @@ pub(crate) struct LargeBodyPermit {
 }
 
 impl LargeBodies {
-    /// `requests_bytes_max` is the memory limit for all requests together.
+    /// Creates the budget for large request bodies. It is half of `requests_bytes_max`, the memory limit for all requests together.
     pub(crate) fn new(requests_bytes_max: usize) -> Arc<Self> {
         Arc::new(Self { used: Mutex::new(0), max: requests_bytes_max / 2, released: Notify::new() })
     }

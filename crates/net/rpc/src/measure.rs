@@ -88,7 +88,7 @@ fn replace_with_memory_error(error: &StatusError, response: Response<Body>) -> R
         return HttpError::from(error.clone()).into_response();
     }
     let mut refused = connect::error_response(error, response.headers());
-    // Keep the content type as the request spelled it.
+    // Copy the content type of the original response, which matches the content type of the request.
     if let Some(content_type) = response.headers().get(header::CONTENT_TYPE) {
         refused.headers_mut().insert(header::CONTENT_TYPE, content_type.clone());
     }
@@ -99,7 +99,8 @@ fn replace_with_memory_error(error: &StatusError, response: Response<Body>) -> R
 /// A body that could not be read is the client's fault, so this replaces a 5xx from the handler with a client error.
 fn replace_with_client_error(fault: BodyFault, mut response: Response<Body>) -> Response<Body> {
     if is_grpc(&response) {
-        // The gRPC status is in the trailers and stays unchanged. The metrics count the call as cancelled by the client.
+        // A gRPC response has its status in the trailers, which are not changed here. Only tell the metrics to count the call as cancelled
+        // by the client.
         response.extensions_mut().insert(ErrorCode::Canceled);
         return response;
     }
@@ -119,7 +120,8 @@ fn replace_with_client_error(fault: BodyFault, mut response: Response<Body>) -> 
     error.into_response()
 }
 
-/// Returns the status for metrics and logs. gRPC responds with 200 even to failures, so these get the status that Connect would have used.
+/// Returns the HTTP status to record in metrics and server logs. gRPC responds with 200 even to failed calls. For such a call, this returns
+/// the status that the Connect protocol uses for the same error.
 pub(crate) fn outcome(response: &Response<Body>) -> StatusCode {
     match response.extensions().get::<ErrorCode>() {
         Some(code) if response.status().is_success() => crate::code::http_status(*code),

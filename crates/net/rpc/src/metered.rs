@@ -9,8 +9,8 @@ use flamelake_model::StatusError;
 
 use crate::RequestMemory;
 
-/// The estimated memory that the protobuf decoder allocates each time it advances its input buffer. It is an average over the elements that
-/// a message can repeat many times. The smallest element takes two advances, and lists grow by doubling.
+/// The estimated bytes of memory that the protobuf decoder allocates for each key, length or number that it reads. It is an average over
+/// the elements of repeated fields. It allows for the fact that such an element needs at least two reads, and that lists grow by doubling.
 pub(crate) const STEP_BYTES: usize = 64;
 /// Memory is reserved each time the protobuf decoder has advanced its input buffer this many times.
 const STEPS_PER_CHARGE: usize = 1024;
@@ -19,7 +19,7 @@ const STEPS_PER_CHARGE: usize = 1024;
 const STEPS_MAX: usize = 8 << 20;
 
 fn too_many(what: &str) -> StatusError {
-    StatusError::resource_exhausted(format!("the message has more than {STEPS_MAX} {what}: send fewer at once"))
+    StatusError::resource_exhausted(format!("the request message has more than {STEPS_MAX} {what}, which is the most that the server decodes: split it into smaller requests"))
 }
 
 /// An input buffer that reserves memory for the request as the protobuf decoder consumes it. It ends early if the request is refused more
@@ -95,13 +95,13 @@ pub fn decode_within_memory_limit<M: prost::Message + Default>(
     }
 }
 
-/// Reserves the memory that parsing a JSON document will need, estimated at `value_bytes` per value.
+/// Reserves the memory that parsing a JSON document will need, estimated at `bytes_per_value` for each JSON value.
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
-pub fn reserve_memory_for_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
-    // Strings are copied or decoded from base64, so reserve the size of the body too. Separators inside strings are also counted below, but
-    // large strings contain few of them.
+pub fn reserve_memory_for_json(body: &[u8], memory: &RequestMemory, bytes_per_value: usize) -> Result<(), StatusError> {
+    // Parsing copies the strings or decodes them from base64, so first reserve the size of the body. The loop below estimates the number of
+    // values by counting commas and opening brackets. It also counts those inside strings, but large strings contain few of them.
     memory.reserve_bytes(body.len())?;
     let mut steps = 0;
     for _ in memchr::memchr3_iter(b',', b'{', b'[', body) {
@@ -110,7 +110,7 @@ pub fn reserve_memory_for_json(body: &[u8], memory: &RequestMemory, value_bytes:
             if steps > STEPS_MAX {
                 return Err(too_many("values"));
             }
-            memory.reserve_bytes(STEPS_PER_CHARGE * value_bytes)?;
+            memory.reserve_bytes(STEPS_PER_CHARGE * bytes_per_value)?;
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Rewrites the errors of OTLP over HTTP as its specification requires (docs/compatibility/ingest.md#otlp-errors).
 //!
-//! It is the outermost layer, because authentication and the memory limits also refuse requests. The metrics therefore count the status
-//! that Connect would have used, as they do for gRPC.
+//! This is the outermost middleware, so that it also rewrites the errors of authentication and of the memory limits. The metrics are
+//! recorded further inside, so they count the HTTP status from before the rewrite.
 
 use std::collections::HashSet;
 
@@ -37,7 +37,8 @@ struct ErrorBody {
 }
 
 impl OtlpContentType {
-    /// Returns `None` for other paths, and for gRPC and binary Connect, which have error formats of their own.
+    /// Returns the content type of a request to one of the `otlp_paths`. Returns `None` for other paths. It also returns `None` for gRPC
+    /// and for Connect with binary protobuf, which have error formats of their own.
     pub(crate) fn from_request(request: &Request<Body>, otlp_paths: &HashSet<&'static str>) -> Option<Self> {
         request.extensions().get::<MatchedPath>().filter(|path| otlp_paths.contains(path.as_str()))?;
         let ContentType { protocol, canonical, .. } = ContentType::parse_otlp(request.headers())?;

@@ -83,10 +83,10 @@ impl Refusal {
                  (server.request-bodies-bytes-max): send less at once"
             )),
             Self::NoRoom { max } => StatusError::unavailable(format!(
-                "all requests together would need more than {max} bytes of memory (server.request-bodies-bytes-max): send it again later"
+                "the request was refused, because all requests together would need more than {max} bytes of memory (server.request-bodies-bytes-max): send it again later"
             )),
             Self::Pressure { max } => StatusError::unavailable(format!(
-                "the server holds more than {max} bytes of memory, which is close to its limit (memory.limit): send it again later"
+                "the request was refused, because the server holds more than {max} bytes of memory, which is close to its limit (memory.limit): send it again later"
             )),
         }
     }

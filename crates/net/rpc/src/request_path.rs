@@ -47,7 +47,7 @@ impl PathPrefix {
         };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         if rest.is_empty() {
-            // The location is relative, so that it also works behind a proxy that adds another prefix.
+            // Redirect to a relative URL, so that the redirect also works behind a proxy that adds another path prefix.
             let name = self.0.rsplit('/').next().unwrap_or_default();
             return HeaderValue::try_from(format!("{name}/{query}"))
                 .map_or(PrefixMatch::NoMatch, PrefixMatch::Redirect);

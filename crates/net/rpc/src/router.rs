@@ -140,8 +140,8 @@ impl RpcRouter {
 
     /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
     /// handler responds with `unimplemented`.
-    pub fn declare_known_methods(mut self, methods: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
-        for (path, idempotent) in methods {
+    pub fn declare_known_methods(mut self, paths_with_idempotence: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
+        for (path, idempotent) in paths_with_idempotence {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });
         }
         self
@@ -177,8 +177,9 @@ impl RpcRouter {
     }
 }
 
-/// Wraps a typed handler into one that takes and returns bytes. `is_query` marks a method that reads a tenant's data. Its responses are
-/// always encoded on a blocking thread, because even computing the size of a large one would stall the async thread.
+/// Wraps a typed handler into one that takes and returns bytes. `is_query` is true for a method that reads a tenant's data. The responses
+/// of such a method are always encoded on a blocking thread. They can be so large that even computing their size would stall the async
+/// thread.
 fn erase<Req, Resp, E, F, Fut>(is_query: bool, handler: F) -> Handler
 where
     Req: prost::Message + Default + DeserializeOwned + 'static,

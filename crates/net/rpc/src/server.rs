@@ -98,7 +98,7 @@ impl Server {
         }
     }
 
-    /// Listens on the same port of two addresses, or only of the second if the machine does not have the first.
+    /// Listens on `port` at both IP addresses. If the machine does not have the first address, listens only at the second.
     ///
     /// A socket on the IPv6 wildcard address usually serves IPv4 too. The second bind then fails, which is ignored. The second socket is
     /// needed if `net.ipv6.bindv6only` is set.

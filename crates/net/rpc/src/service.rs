@@ -140,7 +140,7 @@ fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
 /// Drains a limited part of the request body, and then returns `response`.
 pub(crate) async fn refuse(request: Request<Body>, response: Response<Body>) -> Response<Body> {
     let body = Limited::new(request.into_body(), DRAIN_BYTES_MAX);
-    // The response is the same whether or not the body could be drained.
+    // Read and discard the request body. Ignore errors and timeouts, because they do not change the response.
     let _ = tokio::time::timeout(DRAIN_TIME_MAX, body.collect()).await;
     response
 }

@@ -13,13 +13,13 @@ const FIRST_BYTES: usize = 64 << 10;
 /// The maximum compression ratio of deflate.
 const RATIO_MAX: usize = 1032;
 
-/// Decompresses one or several concatenated gzip streams to at most `max` bytes, and reserves the output's size in `memory`.
+/// Decompresses one or several concatenated gzip streams to at most `output_bytes_max` bytes, and reserves the output's size in `memory`.
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is
 /// damaged.
-pub fn gunzip(packed: &[u8], max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
-    unpack(MultiGzDecoder::new(packed), gzip_size(packed), max, memory)
+pub fn gunzip(compressed: &[u8], output_bytes_max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
+    unpack(MultiGzDecoder::new(compressed), gzip_size(compressed), output_bytes_max, memory)
 }
 
 /// Returns the uncompressed size that the gzip trailer states. It is only a hint, because it can be wrong. With concatenated gzip streams,
@@ -41,18 +41,19 @@ fn unpack(
     max: usize,
     memory: &RequestMemory,
 ) -> Result<Bytes, StatusError> {
-    let too_large = || StatusError::resource_exhausted(format!("decompressed size exceeds limit {max}"));
+    let too_large = || StatusError::resource_exhausted(format!("decompressed size exceeds limit {max} bytes: send less data at once"));
     if size.is_some_and(|size| size > max) {
         return Err(too_large());
     }
     let mut plain = Vec::new();
-    // Allow one byte more than expected, so that a short read shows the end of the stream.
+    // Make room for one byte more than the expected size. If the read does not fill that byte, the stream has ended, and no further read is
+    // needed.
     let mut room = size.unwrap_or(FIRST_BYTES) + 1;
     loop {
         memory.reserve_bytes(room)?;
         plain.reserve_exact(room);
         let read = packed.by_ref().take(room as u64).read_to_end(&mut plain);
-        let read = read.map_err(|error| StatusError::invalid_argument(format!("decompression failed: {error}")))?;
+        let read = read.map_err(|error| StatusError::invalid_argument(format!("decompression failed, because the gzip data is damaged or truncated: {error}")))?;
         if plain.len() > max {
             return Err(too_large());
         }

@@ -1,5 +1,5 @@
-//! The compactor's schedule: a summary of the catalog of each tenant that this process is responsible for, and when its next work is due
-//! (docs/design/catalog.md#when-work-is-due).
+//! The compactor's schedule (docs/design/catalog.md#when-work-is-due). It has one entry for each tenant that this process is responsible
+//! for. The entry summarises the tenant's catalog, and records when to merge and clean up next.
 //!
 //! The schedule only postpones work. For a tenant without an entry, all work is due at once, so losing the schedule is harmless.
 
@@ -12,16 +12,17 @@ use parking_lot::Mutex;
 
 use crate::CompactorConfig;
 
-/// Upper limit for the unit of time (a *step*) in which the pauses between checks of an idle tenant are counted. A step is normally the
-/// configured interval. Pauses grow to dozens of steps, so without the limit a long interval would cause pauses of weeks.
+/// The pause between two checks of an idle tenant is a multiple of a base interval, called a step. The step is the configured interval, but
+/// at most this duration. Pauses grow to dozens of steps, so a long configured interval would otherwise cause pauses of weeks.
 const POLL_STEP_MAX: Duration = Duration::from_secs(60);
 const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
-/// The first pause after a check that found nothing to do, as a multiple of the interval between rounds. Each further pause is twice as
-/// long.
+/// How many intervals the compactor waits before it checks a tenant again, after a check has found nothing to do. Each further check
+/// without work doubles the pause.
 const PAUSE_FIRST: u32 = 8;
 const POLL_PAUSE_MAX: u32 = 16;
-/// The longest pause between polls of an empty catalog, as a multiple of the polling interval. It is less than half of the default
-/// `catalog.delete-delay`. After that delay, a cached catalog would have to be read again from its checkpoint.
+/// The longest pause between two polls of an empty catalog, as a multiple of the polling interval. The pause stays below half of the
+/// default `catalog.delete-delay`. A cached catalog that is older than that delay cannot be updated incrementally, and must be reloaded in
+/// full.
 const EMPTY_POLL_PAUSE_MAX: u32 = 56;
 /// The longest pause between two cleanups of a tenant, as a multiple of the cleanup interval. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
@@ -40,11 +41,12 @@ pub(crate) struct CatalogSummary {
     pub(crate) digest: u128,
     /// The number of live blocks by merge level: level 0 (newly flushed), level 1, and level 2 or higher.
     pub(crate) levels: [i64; 3],
-    /// The time of the newest row in the block that expires first.
+    /// The smallest end time among the tenant's blocks, in Unix nanoseconds. The block with this end time is the first to pass the
+    /// retention.
     pub(crate) oldest_ns: Option<i64>,
     /// The time of the newest row in the oldest block that still holds single profiles instead of hourly sums.
     pub(crate) oldest_single_ns: Option<i64>,
-    /// When the files of a removed block can be destroyed, in Unix milliseconds.
+    /// The earliest time at which the compactor may delete the files of a block that has left the catalog, in Unix milliseconds.
     pub(crate) destruction_ms: Option<i64>,
     /// Whether a delete request has recently rewritten one of the tenant's blocks.
     pub(crate) has_deleted: bool,
@@ -77,8 +79,8 @@ impl CatalogSummary {
     }
 }
 
-/// The schedule of one recurring job: when it last ran (monotonic clock), and for how many intervals to pause afterwards. The default value
-/// is due at once.
+/// The schedule of one recurring job. `done_at` is the monotonic time of its last run, and `steps` is the number of intervals to wait after
+/// that. With the default value, the job is due at once.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
     done_at: Duration,
@@ -97,18 +99,20 @@ impl Pace {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Entry {
-    /// `None` until the catalog has been read.
+    /// The summary of the tenant's catalog. `None` until the catalog has been read.
     facts: Option<CatalogSummary>,
     poll: Pace,
-    /// The last catalog version that had nothing to merge, and the Unix time in nanoseconds until which that remains true.
+    /// The last catalog version in which no blocks needed merging, and the Unix time in nanoseconds at which its blocks may next need
+    /// merging.
     merged: Option<(u64, i64)>,
     /// The retention periods that the last merge plan used, for single profiles and for hourly sums.
     retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
     is_retention_idle: bool,
-    /// The digest (XOR of the ids) of the blocks that this process last wrote into the list of live blocks for SQL engines.
+    /// Identifies the blocks that this process last published in `live/blocks.json`, the block list for SQL engines. The value is the XOR
+    /// of their ids.
     published: Option<u128>,
-    /// The catalog version of the last checkpoint (a full copy of the catalog's state) that this process wrote.
+    /// The catalog version for which this process last wrote a checkpoint. A checkpoint is a full copy of the catalog's state.
     checkpointed: u64,
     swept_version: u64,
     sweep: Pace,
@@ -200,8 +204,8 @@ impl Agenda {
         }
     }
 
-    /// Makes the tenant's merges due for planning again if its retention has changed. Blocks of a whole week are cut into days before they
-    /// expire, so the plan depends on the retention.
+    /// Records the tenant's retention. If it has changed, the tenant's merges must be planned again. The plan depends on the retention,
+    /// because a block that covers a week is divided into one block per day before it expires.
     pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: [Option<i64>; 2]) {
         self.change(tenant, |entry| {
             if std::mem::replace(&mut entry.retention_ns, retention_ns) != retention_ns {
@@ -219,7 +223,8 @@ impl Agenda {
         self.change(tenant, |entry| entry.merged = Some((version, until_ns)));
     }
 
-    /// Whether the published list of live blocks for SQL engines is known to contain the blocks with this digest (the XOR of their ids).
+    /// Whether this process has already published this set of blocks in `live/blocks.json`, the block list for SQL engines. `digest`
+    /// identifies the set: it is the XOR of the block ids.
     pub(crate) fn is_published(&self, tenant: &TenantId, digest: u128) -> bool {
         self.get(tenant).published == Some(digest)
     }
@@ -228,7 +233,8 @@ impl Agenda {
         self.change(tenant, |entry| entry.published = digest);
     }
 
-    /// The number of catalog commits up to `version` since this process last wrote a checkpoint (a full copy of the catalog's state).
+    /// Returns how many commits the catalog has had between this process's last checkpoint and `version`. A checkpoint is a full copy of
+    /// the catalog's state.
     pub(crate) fn commits_since_checkpoint(&self, tenant: &TenantId, version: u64) -> u64 {
         version.saturating_sub(self.get(tenant).checkpointed)
     }
@@ -237,7 +243,8 @@ impl Agenda {
         self.change(tenant, |entry| entry.checkpointed = version);
     }
 
-    /// Whether the last retention check found that no expired block of the tenant is waiting for the end of its grace period.
+    /// Whether the tenant had no expired block in its grace period at the last retention check. The grace period is the time for which an
+    /// expired block is still kept.
     pub(crate) fn is_retention_idle(&self, tenant: &TenantId) -> bool {
         self.get(tenant).is_retention_idle
     }
@@ -250,7 +257,8 @@ impl Agenda {
         let Entry { facts: Some(facts), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
             return true;
         };
-        // If the catalog has changed since unused files were last deleted, there may be new unused files. So shorten a long pause.
+        // If the catalog has changed since the last cleanup of files, more files may have become unused. In that case, wait at most
+        // `PAUSE_FIRST` intervals until the next cleanup.
         let steps = if facts.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
         has_pending_deletes
             || facts.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)
@@ -290,8 +298,8 @@ impl Agenda {
             || entry.deletes.is_due(now, self.cleanup_step)
     }
 
-    /// Records that the tenant has an unfinished delete. Until the delete is done, every round continues the delete and removes the
-    /// tenant's unused files.
+    /// Records that the tenant has an unfinished delete request. Until the request is done, the compactor works on it in every round, and
+    /// also removes the tenant's unused files.
     pub(crate) fn record_pending_delete(&self, tenant: &TenantId) {
         self.change(tenant, |entry| entry.has_pending_deletes = true);
     }

@@ -32,7 +32,7 @@ const LOST_RACES_MAX: usize = 3;
 /// A merge counts as small if the total size of its source blocks is at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
 
-/// The result of the time slot in which one tenant's blocks were merged.
+/// The result of one tenant's turn at merging. Tenants take turns of limited length, so that one tenant cannot delay the others.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turn {
     merges: usize,
@@ -69,21 +69,22 @@ impl Compactor {
                 self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
             }
             let Some(first) = self.pick_own_task(tenant, tasks) else { break };
-            // Allow at least one merge per turn, so that a tenant always makes progress.
+            // Stop when the tenant's time is used up. Allow at least one merge first, so that every tenant makes progress.
             if turn.merges > 0 && self.deps.clock.monotonic().saturating_sub(started) >= length {
                 turn.is_cut_short = true;
                 break;
             }
-            // Wait for a merge slot before reading the pending deletes, because the wait can be long. Deletes rely on the next steps being
-            // quick. A merge that has not seen a delete must already have chosen the id of its result block, so that the delete can wait
-            // for that block.
+            // Wait for permission to merge first, and read the pending delete requests only afterwards. The wait can be long, and a delete
+            // request that arrives during it must not be missed. If a request arrives later, this merge has chosen the id of its result
+            // block by then. The delete can therefore wait for that block.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
             if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpaceLevel::Enough {
                 break;
             }
-            // Read the pending deletes after the catalog state, not before. A delete applies only to rows that were pushed before it. This
-            // order guarantees that blocks from before a delete are never merged with blocks from after it.
+            // Read the pending delete requests after the catalog state, not before. A request applies only to rows that were pushed before
+            // it, so older and newer blocks must not be merged. With this order, every request that is older than a block in `state` is
+            // seen.
             let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
             let task = if apart.is_empty() {
                 Some(first)
@@ -92,8 +93,8 @@ impl Compactor {
                 self.pick_own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
             };
             let Some(task) = task else { break };
-            // The new plan may have a larger merge than the acquired semaphore permits allow. Start over, and acquire the permits for a
-            // large merge.
+            // Planning again may have chosen a large merge, while this task holds only the semaphore permit for a small one. In that case,
+            // start over and acquire the permits for a large merge.
             if self.permits_for(&state, &task.job) > permits {
                 permits_min = SMALL_MERGES;
                 continue;
@@ -125,7 +126,8 @@ impl Compactor {
         state.format.max(self.deps.catalog.max_allowed_format()) >= BLOCK_VERSION_WITH_PERIODS
     }
 
-    /// Plans the tenant's merges, without those that `compactor.retention-size` does not allow.
+    /// Plans the tenant's merges. It leaves out merges whose result would be too large a part of `compactor.retention-size`, the limit on
+    /// all stored data.
     pub(crate) fn plan(
         &self,
         tenant: &TenantId,
@@ -294,7 +296,7 @@ impl Compactor {
         }
         self.metrics.merge_failures_total.inc();
         for block in &excluded {
-            error!(%tenant, %block, error = &failed as &dyn std::error::Error, "block excluded from merging after an error that a retry would repeat: it is not merged until the compactor restarts");
+            error!(%tenant, %block, error = &failed as &dyn std::error::Error, "cannot merge a block, and a retry would fail in the same way; the block is excluded from merging until the compactor restarts");
         }
         self.excluded.lock().entry(tenant.clone()).or_default().extend(excluded);
         Ok(())
@@ -371,8 +373,8 @@ impl Compactor {
         }
         self.agenda
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
-        // Always plan for tenants whose merges are shared among compactors, and for tenants with blocks that are due to become hourly sums.
-        // The schedule cannot tell when these are due, because it tracks neither other compactors nor grace periods.
+        // Two kinds of tenants are planned in every round: those whose merges are shared among compactors, and those with blocks to convert
+        // into hourly sums. The schedule cannot tell when they have work, because it tracks neither other compactors nor grace periods.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
@@ -380,8 +382,8 @@ impl Compactor {
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
         let facts = self.agenda.facts(tenant).unwrap_or(facts);
         self.publish_live_blocks(tenant, &facts).await;
-        // Write a checkpoint (a full copy of the catalog's state) if one is due. For a large catalog, ingesters leave this to the
-        // compactor, because it would delay their flushes.
+        // Write a checkpoint of the catalog if one is due. A checkpoint is a full copy of the catalog's state. Ingesters do not write the
+        // checkpoints of a large catalog, because that would delay their flushes.
         let blocks = facts.levels.iter().sum::<i64>() as usize;
         let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {

@@ -31,21 +31,23 @@ flamelake_config::section! {
         /// How long after its end a merge window counts as complete. Profiles that arrive later are merged separately.
         "compactor.window-grace" => pub window_grace: Duration = Duration::from_secs(30 * 60),
         /// Memory budget of one merge. One eighth buffers rows; the rest holds the profile index and the symbols of a service. Blocks whose
-        /// combined size exceeds a quarter of this budget are not merged. Nor are blocks with more than one partition (the data of one
-        /// service in one block) per 4 KiB of the budget.
+        /// combined size exceeds a quarter of this budget are not merged. The budget also limits the partitions that one merge reads, to
+        /// one per 4 KiB. A partition is the data of one service in one block.
         "compactor.memory-bytes-max" => pub memory_bytes_max: ByteSize = ByteSize(1 << 30),
         /// Maximum number of services in a merged block. If a merge window has more, its services are divided among several blocks
         /// (shards), each with about a quarter of this number. A window that is too large for one merge is divided too.
         "compactor.block-services-max" => pub block_services_max: usize = 1024,
         /// Maximum number of unfinished deletes per tenant. Above it, new deletes are refused.
         "compactor.deletes-pending-max" => pub deletes_pending_max: usize = 100,
-        /// Maximum time since the start of the last successful `flamelake admin backup`. Above it, the alert `FlamelakeBackupMissing` fires,
-        /// also if no backup has ever run. 0 = 36 hours, but only after a first run.
+        /// Maximum time since the start of the last successful `flamelake admin backup`. Above it, the alert `FlamelakeBackupMissing`
+        /// fires. The alert also fires if no backup has ever run. 0 = the limit is 36 hours, and the alert stays silent until a first
+        /// backup has run.
         "compactor.backup-age-max" => pub backup_age_max: Duration = Duration::ZERO,
     }
 }
 
-/// Maximum number of tenants that one round works on at the same time. Merges have a lower limit of their own, because they need memory.
+/// Maximum number of tenants that the compactor checks or cleans up at the same time. Merges have a separate, lower limit, because they
+/// need much memory.
 pub(crate) const TENANTS_AT_ONCE: usize = 16;
 /// How many small merges can run in place of one normal merge. Small merges mostly wait for the object store.
 pub(crate) const SMALL_MERGES: u32 = 4;

@@ -49,13 +49,13 @@ impl Compactor {
             .await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
-        // The delete is durable from here on. If one of the next two steps fails, a later round of the compactor still completes the
-        // delete, so failures are only logged.
+        // The delete request is durable from here on. Failures of the next two steps are only logged, because a later round of the
+        // compactor completes the request anyway.
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "cannot store the marker of the pending delete; the delete may complete later than usual");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "cannot store the object that announces a new delete request to other compactors; the request may complete later than usual");
         }
         if let Err(error) = self.fence(tenant, &folder).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete cannot start until all ingesters have flushed; this will be retried");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete request cannot start until all ingesters have written their recent profiles into blocks; this will be retried");
         }
         // Start the delete in this process at once, without waiting for the next round of the compactor that is responsible for the tenant.
         self.new_delete_tenants.lock().insert(tenant.clone());
@@ -79,7 +79,7 @@ impl Compactor {
         self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, id)).await
     }
 
-    /// Returns the status of the tenant's newest `count` deletes, newest first.
+    /// Returns the status of the tenant's newest `count` delete requests, newest first.
     #[boxed]
     pub async fn list_deletes(&self, tenant: &TenantId, count: usize) -> Result<Vec<DeleteStatus>, DeleteError> {
         let mut out = Vec::new();
@@ -100,7 +100,7 @@ impl Compactor {
                 Ok(false) => pending += 1,
                 Err(error) => {
                     pending += 1;
-                    warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "a step of the delete failed; it will be retried in the next round");
+                    warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "a step of a delete request failed; the compactor will retry it in its next round");
                     failed.get_or_insert(error);
                 }
             }
@@ -117,8 +117,8 @@ impl Compactor {
             Some(rewritten) => rewritten,
             None => self.rewrite_blocks(tenant, &folder, &fence, &predicate).await?,
         };
-        // A catalog repair or a restored backup may have brought an old block back since the matching rows were removed. Check such blocks
-        // before the delete is reported as done.
+        // The matching rows have been removed, but a catalog repair or a restored backup may have brought an old block back afterwards.
+        // Check such blocks before the delete request is reported as done.
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
         for data in &self.derived {
@@ -137,8 +137,10 @@ impl Compactor {
         Ok(all.into_iter().filter(|(_, files)| !files.contains("receipt.json")).map(|(id, _)| id).collect())
     }
 
-    /// Returns the blocks that must not be merged while deletes are pending. Call this function after `state` was loaded. Returns `None` if
-    /// a delete does not yet know the log positions up to which it applies (its fence). No block of the tenant may be merged then.
+    /// Returns the blocks that must not be merged while delete requests are pending. Call this function after `state` was loaded.
+    ///
+    /// A request applies to each write-ahead log up to a certain position. If these positions are not yet stored for some request, the
+    /// result is `None`. No block of the tenant may be merged then.
     pub(crate) async fn blocks_held_by_deletes(
         &self,
         tenant: &TenantId,
@@ -163,18 +165,18 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Advances the deletes that this process has just accepted. If `all` is true, also advances the pending deletes of all tenants that
-    /// this compactor is responsible for.
+    /// Advances the delete requests that this process has just accepted. If `includes_all_owned_tenants` is true, also advances the pending
+    /// requests of all tenants that this compactor is responsible for.
     #[boxed]
-    pub async fn run_delete_round(&self, all: bool) {
+    pub async fn run_delete_round(&self, includes_all_owned_tenants: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
-        if all {
+        if includes_all_owned_tenants {
             notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
                 self.metrics.delete_failures_total.inc();
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "cannot list the pending deletes; they will continue in a later round"
+                    "cannot list the pending delete requests; the compactor will continue them in a later round"
                 );
                 BTreeMap::new()
             });
@@ -182,14 +184,14 @@ impl Compactor {
             tenants.extend(self.tenants_with_deletes().await);
         }
         let mut pending = 0;
-        // One tenant at a time, because a rewrite needs as much memory as a merge.
+        // Process one tenant at a time, because rewriting a block without its deleted rows needs as much memory as a merge.
         for tenant in &tenants {
             self.agenda.record_pending_delete(tenant);
             match self.advance_pending_deletes(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
-                    // Remove the marker objects that announce this tenant's deletes. They were listed earlier, and no delete is pending
-                    // now, so all of them belong to finished deletes.
+                    // The tenant has no pending delete request now, so remove the marker objects that announced its requests. The markers
+                    // were listed before this check, so none of them belongs to a newer request.
                     if let Err(error) = self.deps.bucket.delete_all(&notices.remove(tenant).unwrap_or_default()).await {
                         info!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the markers of finished deletes; this will be retried");
                     }
@@ -202,26 +204,27 @@ impl Compactor {
                 }
             }
         }
-        if all {
+        if includes_all_owned_tenants {
             self.metrics.deletes_pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
         }
     }
 
-    /// Returns the tenants of this compactor that have unfinished deletes. It checks only the tenants whose periodic check is due. This
-    /// also finds deletes whose marker object was never stored.
+    /// Returns this compactor's tenants that have unfinished delete requests. Only the tenants whose periodic check is due are examined.
+    /// The check reads the requests themselves, so it also finds one whose marker in `pending-deletes/` was never written.
     async fn tenants_with_deletes(&self) -> Vec<TenantId> {
         let mut owned = self.owned_tenants().await.unwrap_or_else(|error| {
             self.metrics.delete_failures_total.inc();
             warn!(
                 error = &error as &dyn std::error::Error,
-                "cannot list the tenants; deletes will continue in a later round"
+                "cannot list the tenants; the compactor will continue their delete requests in a later round"
             );
             Vec::new()
         });
         let now = self.deps.clock.monotonic();
         owned.retain(|tenant| self.agenda.is_delete_check_due(tenant, now));
         let check = |tenant: TenantId| async move {
-            // After an error, the tenant is included, so that the failure is counted and the check is repeated.
+            // If the tenant's delete requests cannot be read, treat the tenant as having some. The caller then tries again, and counts the
+            // failure in the metrics.
             if !self.pending_deletes(&tenant).await.is_ok_and(|pending| pending.is_empty()) {
                 return Some(tenant);
             }

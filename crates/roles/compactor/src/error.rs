@@ -21,14 +21,15 @@ pub enum MergeError {
         #[source]
         source: ReadError,
     },
-    /// A block cannot be converted into hourly sums, because the query for the times at which its profiles were pushed failed.
-    #[error("cannot determine how to add up the profiles of a block into hourly sums")]
+    /// A block cannot be converted into hourly sums. The conversion first queries when the block's profiles were pushed, and that query
+    /// failed.
+    #[error("cannot convert the old profiles of a block into one sum per hour, because reading their timestamps failed")]
     Hourly(#[from] SourceError),
     /// The merged block cannot be encoded.
     #[error("cannot write the merged block")]
     Write(#[from] WriteError),
     /// A file of the merged block cannot be uploaded.
-    #[error("cannot upload {key}")]
+    #[error("cannot upload {key}, a file of the merged block")]
     Upload {
         /// The key of the file.
         key: String,
@@ -49,7 +50,7 @@ pub enum MergeError {
     )]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
-    #[error("the block writer panicked or was stopped")]
+    #[error("internal error: the thread that writes the merged block panicked or was stopped")]
     WriterDied,
 }
 
@@ -83,7 +84,7 @@ impl MergeError {
 #[derive(Debug, thiserror::Error)]
 pub enum DeleteError {
     /// One of the objects that record a delete's progress cannot be read or written.
-    #[error("cannot read or write {key}")]
+    #[error("cannot read or write {key}, which records the progress of a delete request")]
     Storage {
         /// The key of the object.
         key: String,
@@ -92,7 +93,7 @@ pub enum DeleteError {
         source: StorageError,
     },
     /// One of the objects that record a delete's progress is corrupt.
-    #[error("{key} is damaged: {reason}")]
+    #[error("the progress record of a delete request, {key}, is damaged: {reason}")]
     Damaged {
         /// The key of the object.
         key: String,
@@ -100,7 +101,7 @@ pub enum DeleteError {
         reason: String,
     },
     /// An ingester failed to flush or to purge its log.
-    #[error("ingester {name} failed to flush or to purge its log: {error}")]
+    #[error("the delete request cannot continue, because ingester {name} failed to write its recent profiles into blocks or to clear its write-ahead log: {error}")]
     Ingester {
         /// The ingester's name in the ring.
         name: String,
@@ -108,22 +109,22 @@ pub enum DeleteError {
         error: StatusError,
     },
     /// Data that was derived from the rows, such as findings (automatically detected problems), cannot be removed.
-    #[error("cannot remove data that was derived from the deleted profiles, such as findings: {0}")]
+    #[error("cannot remove data that was derived from the deleted profiles, such as automatically detected problems (findings): {0}")]
     Derived(StatusError),
     /// A block cannot be rewritten.
-    #[error("cannot rewrite a block without the deleted rows")]
+    #[error("cannot rewrite a block to remove the deleted profiles from it")]
     Rewrite(#[from] MergeError),
     /// The catalog cannot be read.
     #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.
-    #[error("{max} deletes of this tenant are not done yet: wait for them, or raise compactor.deletes-pending-max")]
+    #[error("the tenant already has {max} unfinished delete requests, which is the limit: wait until one is done, or raise compactor.deletes-pending-max")]
     TooMany {
         /// The value of `compactor.deletes-pending-max`.
         max: usize,
     },
     /// Concurrent commits kept changing the blocks during the rewrite.
-    #[error("concurrent merges or removals kept changing the blocks that the delete was rewriting; it will be retried")]
+    #[error("concurrent merges or removals kept changing the blocks that a delete request was rewriting; the request will be retried")]
     Contention,
 }
 

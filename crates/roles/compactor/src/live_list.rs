@@ -29,8 +29,8 @@ impl Compactor {
     /// Writes the list of live blocks, unless this process has already written a list with the same blocks. After a failure, the next round
     /// tries again.
     pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogSummary) {
-        // Publish only for catalogs of format 2. With format 1, the cluster could be rolled back to a release that does not update the
-        // list.
+        // Publish the block list only if the catalog has format version 2. With version 1, the cluster could still be rolled back to an
+        // older release, which would let the list go stale.
         if !facts.is_format_2 || !self.deps.ownership.owns(tenant) || self.agenda.is_published(tenant, facts.digest) {
             return;
         }
@@ -38,7 +38,7 @@ impl Compactor {
         if let Err(error) = self.write_list(tenant, facts.version).await
             && error.code() != ErrorCode::ResourceExhausted
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot write the list of live blocks for SQL engines; this will be retried in the next round");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot write live/blocks.json, which lists the tenant's current blocks for SQL engines; this will be retried in the next round");
         }
     }
 

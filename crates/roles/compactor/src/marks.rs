@@ -12,8 +12,9 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Closes the tenant's leftover marks (the catalog entries that direct queries to an ingester). A catalog repair creates a mark that
-    /// directs queries to all ingesters. Returns `true` if that mark had to stay open, so that the next round must try again.
+    /// Closes the tenant's marks that no ingester will ever close. A mark is a catalog entry that directs queries to an ingester. A catalog
+    /// repair leaves a special mark that directs queries to all ingesters. Returns `true` if that mark had to stay open, so that the next
+    /// round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -25,9 +26,9 @@ impl Compactor {
         for mark in &state.marks {
             match mark.ingester() {
                 Some(name) if members.iter().any(|member| member.name == name) => {}
-                // The ingester has left the cluster. Its mark (the catalog entry that directs queries to it) can be closed if its log
-                // folder in the bucket is empty. Only logs in the bucket have marks, and a log is deleted only after its rows are in
-                // blocks.
+                // The ingester has left the cluster, but its mark in the catalog still directs queries to it. Close the mark if the
+                // ingester has no write-ahead log left in the bucket. Its rows are then all in blocks, because a log is not deleted
+                // earlier. Logs on local disks have no marks.
                 Some(name) if self.deps.bucket.list(&format!("log/{name}/")).await?.is_empty() => {
                     close.push(mark.clone())
                 }
@@ -43,14 +44,14 @@ impl Compactor {
         Ok(is_unfinished)
     }
 
-    /// Makes every ingester flush the tenant and reopen the marks (the catalog entries that direct queries to an ingester) that were lost.
-    /// Returns whether all ingesters succeeded.
+    /// Makes every ingester flush the tenant, and returns whether all succeeded. In doing so, each ingester recreates its mark if the
+    /// catalog has lost it. A mark is the catalog entry that directs queries to an ingester.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         let failed = members.iter().zip(flushed).find_map(|(member, outcome)| Some((&member.name, outcome.err()?)));
         if let Some((ingester, error)) = &failed {
-            warn!(%tenant, ingester, %error, "an ingester failed to flush after a catalog repair; the tenant's queries go to all ingesters until a retry succeeds");
+            warn!(%tenant, ingester, %error, "an ingester failed to write its recent profiles into blocks after the tenant's catalog was repaired; until a retry succeeds, the tenant's queries are sent to all ingesters");
         }
         // An empty list of ingesters means that this process has not read the cluster's member list yet. It does not show that all
         // ingesters have flushed.

@@ -49,10 +49,10 @@ use crate::plan::MergeTask;
 const SAMPLE_BYTES: u64 = 24;
 /// The memory per buffered sample that may have a span id and a trace id.
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
-/// Prefetched data may use `1 / AHEAD_SHARE` of the memory limit for rows.
+/// The merge's memory limit for rows is divided by this number to get the limit for prefetched data. So 4 means a quarter.
 const AHEAD_SHARE: u64 = 4;
-/// The block writer buffers some data until it has written all rows of a service's partition. That data may use this many times the merge's
-/// memory limit for rows.
+/// The merge's memory limit for rows is multiplied by this number to get the limit for the block writer's buffers. The writer buffers some
+/// data of a service until it has written all rows of that service.
 const JOINED_FACTOR: u64 = 3;
 /// Maximum number of source blocks that are opened at the same time.
 const OPENS_AT_ONCE: usize = 16;
@@ -66,7 +66,8 @@ pub(crate) struct MergeOutput {
     pub(crate) counts: MergeCounts,
 }
 
-/// A merged block whose upload is not finished: only the full multipart parts of its large files are stored so far.
+/// A merged block whose upload is not finished. Large files are uploaded in parts during the merge. Their last parts and the small files
+/// are still missing from the bucket.
 #[derive(Debug)]
 pub(crate) struct MergedBlock {
     pub(crate) block: FinishedBlock,
@@ -238,16 +239,16 @@ async fn encode(
             // Hourly sums get half of the memory, and the rows from which they are made get the other half.
             let slice_bytes_max = if sums.is_some() { rows_bytes_max / 2 } else { rows_bytes_max };
             let slices = slices(&readers, &inputs, series, slice_bytes_max).await?;
-            // Normally, consecutive slices (the parts in which a service is read) are joined into one partition. Hourly sums do not need
-            // this, because they already accumulate across slices.
+            // A large service is read in several parts, called slices. Normally, consecutive slices are written into the same partition of
+            // the new block. Hourly sums do not need this, because they already add up the rows of several slices.
             let joined_bytes_max = if sums.is_some() { 0 } else { rows_bytes_max.saturating_mul(JOINED_FACTOR) };
             let merger = RowsMerger::new(&readers, &inputs, rows_bytes_max);
             let mut partitions = join_slices(slices, joined_bytes_max).into_iter();
             while let Some(slices) = partitions.next() {
                 for (at, period) in results.targets(&service, slices[0].period)? {
                     let Some(uploads) = uploads.get_mut(&ulids[at]) else { continue };
-                    // The symbol table is written before the rows, and must contain only the stacks in use. If the service is read in
-                    // several parts (slices), an extra pass must first find those stacks.
+                    // The symbol table is written before the rows, and must contain only the stacks that these rows use. If the rows are
+                    // read in several parts, an extra pass over all parts must find those stacks first.
                     let mut used = match slices.len() {
                         1 => None,
                         _ => Some(merger.find_used_stacks(&slices, period, &*symbols).await?),
@@ -260,8 +261,8 @@ async fn encode(
                                 sums.add(&one);
                                 flamelake_runtime::yield_to_other_tasks().await;
                             }
-                            // Write the hourly sums after the last part of the service's rows, or earlier if they exceed their half of the
-                            // memory.
+                            // Write the accumulated hourly sums once all rows of the service have been read. Write them earlier if they
+                            // take more than half of the memory limit for rows.
                             if partitions.len() == 0 || sums.bytes() > rows_bytes_max / 2 {
                                 series = sums.take();
                             }
@@ -350,7 +351,8 @@ async fn all_series(
             one.samples += samples;
         }
     }
-    // Using the first reader is correct, because rows are only filtered when a single block is rewritten.
+    // The filter needs the metadata of the source block. Rows are filtered only when a single block is rewritten, so the first reader is
+    // then the only one.
     let filter = |labels: &Labels| kept.to_filter(readers[0].meta(), labels);
     Ok(merged.into_iter().map(|(labels, one)| MergedSeries { filter: filter(&labels), labels, ..one }).collect())
 }

@@ -19,13 +19,14 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_sharded_merges;
 use crate::CompactorConfig;
 
-/// Limits the partitions (the data of one service in one block) that a merge reads: one per this many bytes of the merge's size limit.
-/// Partitions need a limit of their own. The files of a small partition are tiny, but its metadata stays in memory during the whole merge.
+/// A merge's size limit is divided by this number to get the number of partitions that it may read. For example, 4 MiB would correspond
+/// to 4,096 partitions. A partition is the data of one service in one block. Partitions need a limit of their own, because even a tiny
+/// one keeps its metadata in memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
 /// A merge may always read at least this many partitions (the data of one service in one block), however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
-/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of the size limit of a merge. A large block is not merged again
-/// for the length of `compactor.first-window` after it was written.
+/// The size limit of a merge is divided by this number to get the size above which a day's merged block counts as large. After a large
+/// block has been written, it is not merged again for the duration of `compactor.first-window`.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
@@ -49,9 +50,11 @@ pub struct MergeTask {
     /// The times at which the result is cut into separate blocks, in Unix nanoseconds and ascending order. A task that divides by time does
     /// not also divide by service.
     pub cuts: Vec<i64>,
-    /// Whether the last result block belongs to a day that is not complete yet. That block then gets merge level 1.
+    /// Whether the last result block covers a day that is not over yet. That block then gets merge level 1, so that it is merged with the
+    /// rest of its day later.
     pub ends_in_open_day: bool,
-    /// Selects the compactor that runs the job: its index is `lane` modulo the number of compactors.
+    /// A number that selects which compactor runs the task. For example, with 3 compactors, lane 7 goes to the compactor with index 1, the
+    /// remainder of 7 divided by 3.
     pub lane: usize,
     /// If set, the task converts its single source block into hourly sums that keep these labels.
     pub hourly_labels: Option<Vec<String>>,
@@ -85,8 +88,8 @@ pub struct PlanLimits {
 impl PlanLimits {
     /// Maximum total number of partitions (the data of one service in one block) in the source blocks of a merge.
     fn partitions_max(&self) -> usize {
-        // Allow at most half of the partitions that one block can hold. The result can have more partitions than its sources, because a
-        // service that does not fit into memory is written as several.
+        // A merge may read at most half as many partitions as one block can hold. The margin is needed because the result can have more
+        // partitions than the sources. A service that does not fit into memory is written as several partitions.
         (self.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize
     }
 
@@ -130,8 +133,8 @@ pub fn plan_merges<'a>(
         }
         for (window, candidates) in windows {
             let is_complete = now_ns >= limits.completion_ns(window, window_ns);
-            // A time window that has not ended will get more blocks. So merge its new blocks now only if there are enough for a merge of
-            // the maximum number of blocks.
+            // Decide how many blocks a merge needs to be worthwhile. Two are enough if the time window has ended. An unfinished short
+            // window will get more blocks, so it waits for `blocks_max` of them. An unfinished day is not merged at all.
             let blocks_min = match (is_complete, level) {
                 (true, _) => 2,
                 (false, 1) => limits.blocks_max,
@@ -160,8 +163,8 @@ pub(crate) fn next_completion_ns<'a>(
     blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// Returns the time until which a large block of a day is not merged again, or `None` for other blocks. Without this pause, a few late
-/// profiles could cause the large block to be rewritten in every round.
+/// Returns the Unix time in nanoseconds before which a large, already merged block of a day must not be merged again. Returns `None` for
+/// other blocks. Without this pause, a few late profiles could cause the large block to be rewritten in every round.
 fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
     let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
     let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;

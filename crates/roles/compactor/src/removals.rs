@@ -8,8 +8,8 @@ use futures::future::join_all;
 
 use crate::Compactor;
 
-/// Describes blocks for a notification of the usage accounting. Blocks of hourly sums are left out, because their profiles were counted
-/// when they became sums.
+/// Returns the ids and time ranges of blocks that are about to be removed, for the component that counts each tenant's usage. Blocks of
+/// hourly sums are left out, because their profiles were counted when they became sums.
 pub(crate) fn describe_blocks_to_remove<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Vec<BlockUnderRemoval> {
     let describe = |meta: &BlockMeta| BlockUnderRemoval {
         id: meta.ulid.0,

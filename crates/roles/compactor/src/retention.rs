@@ -20,11 +20,11 @@ use crate::Compactor;
 use crate::agenda::CatalogSummary;
 use crate::removals::describe_blocks_to_remove;
 
-/// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's history expires at once. The share is measured in time, not in
-/// bytes, because a year of hourly sums can be smaller than a day of profiles.
+/// Operators are alerted if a large part of a tenant's history expires at once. The value 10 means more than a tenth. The part is measured
+/// in time, not in bytes, because a year of hourly sums can be smaller than a day of profiles.
 const SUDDEN_SHARE: u32 = 10;
-/// Operators are also alerted if more than this length of history expires at once. No block spans this much time, so normal expiry never
-/// triggers the alert.
+/// Operators are alerted if more than this duration of a tenant's history expires at once. A single block never spans two weeks, so
+/// normal expiry does not trigger the alert.
 const SUDDEN_SPAN: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// The result of a retention check for one tenant.
@@ -37,8 +37,8 @@ pub(crate) struct RetentionReport {
 }
 
 impl Compactor {
-    /// Whether any block is past the current retention. The check sends no request to the bucket, so it runs in every round and notices a
-    /// changed retention.
+    /// Whether any of the tenant's blocks has passed its retention. The check sends no request to the bucket. So the compactor can run it
+    /// in every round, and notices a changed retention quickly.
     pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogSummary) -> bool {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ns = self.deps.clock.unix_nanos();
@@ -85,8 +85,9 @@ impl Compactor {
         grace: Duration,
     ) -> Result<(Vec<Ulid>, RetentionReport), CatalogError> {
         let now_ns = self.deps.clock.unix_nanos();
-        // With normal expiry, a block is noticed within one cleanup round. If it is further past the retention, the retention or the clock
-        // has changed suddenly. An implausibly short retention always counts as sudden.
+        // Decide whether a block has expired unexpectedly. Normally, the compactor notices an expired block within one cleanup interval. If
+        // the block expired much earlier, the retention or the clock must have changed. An implausibly short retention always counts as
+        // unexpected.
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
         let expired =
             |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
@@ -170,7 +171,7 @@ fn warn_if_sudden(
         %tenant, retention = %format_duration(retention), span = %format_duration(lost), history = %format_duration(history),
         percent = lost.as_secs() * 100 / history.as_secs(), blocks = sudden().count(),
         bytes = sudden().map(|meta| meta.bytes).sum::<u64>(), destroyed_in = %format_duration(left),
-        "much of the tenant's history has passed the retention at once: if that is a mistake, correct the retention or the clock before the data is deleted"
+        "a large part of the tenant's profiles has suddenly become older than the retention period: if that is a mistake, correct the retention or the system clock before the data is deleted"
     );
     true
 }

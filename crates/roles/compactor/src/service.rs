@@ -61,8 +61,8 @@ pub struct Compactor {
     pub(crate) config: CompactorConfig,
     pub(crate) deps: CompactorDeps,
     pub(crate) metrics: Metrics,
-    /// Data that is derived from profiles, such as detected problems (findings) and usage counts. Deletes erase its matching parts too, and
-    /// it is notified when blocks are removed.
+    /// The stores of data that is derived from profiles, such as detected problems and usage counts. A delete request also erases the
+    /// matching data in these stores. They are notified when blocks are removed.
     pub(crate) derived: Vec<Arc<dyn DerivedDataStore>>,
     /// Maximum size of the data of all tenants together.
     pub(crate) stored_bytes_max: Option<u64>,
@@ -201,8 +201,10 @@ impl Compactor {
         self.metrics.record_round_end("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
-    /// Removes one tenant's expired blocks and unused files, if that is due. While an expired block waits for the end of its grace period,
-    /// the tenant is checked in every round. So time in which the check was skipped never counts towards the grace period.
+    /// Removes one tenant's expired blocks and unused files, if that is due.
+    ///
+    /// An expired block is first kept for a grace period. During that period, the tenant is checked in every round, because only time in
+    /// which the compactor checks may count towards it.
     async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
         // Only the compactor that is responsible for the tenant cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
@@ -221,7 +223,7 @@ impl Compactor {
             let of_singles = self.find_summable_blocks(tenant, &state).await?;
             if let Err(error) = Box::pin(self.sum_on_full_disk(tenant)).await {
                 self.metrics.cleanup_failures_total.inc();
-                warn!(%tenant, error = &error as &dyn std::error::Error, "hourly sums cannot be written on the nearly full disk: free some space, or enlarge the disk");
+                warn!(%tenant, error = &error as &dyn std::error::Error, "cannot shrink old profiles to one sum per hour, because the disk is nearly full: free some space, or enlarge the disk");
             }
             let waits = [GracePeriodCondition::Expired, GracePeriodCondition::Summable]
                 .map(|condition| self.deps.catalog.has_pending_grace_periods(tenant, condition));
@@ -250,8 +252,8 @@ impl Compactor {
         if !self.agenda.is_existence_check_due(tenant, now) {
             return Ok(false);
         }
-        // If the newest known catalog version has vanished, the catalog was lost or replaced. The next sweep (the check for unused files)
-        // repairs it from the stored blocks.
+        // If the newest known catalog version has vanished from the bucket, the catalog was lost or replaced. Request a cleanup of unused
+        // files, because that cleanup also repairs the catalog from the stored blocks.
         if !self.deps.catalog.has_version(tenant, facts.version).await? {
             self.agenda.require_sweep(tenant);
             return Ok(true);
@@ -260,8 +262,8 @@ impl Compactor {
         Ok(false)
     }
 
-    /// Deletes the tenant's unused files. Returns the number of blocks that cannot safely be deleted or made live, and need an operator's
-    /// decision.
+    /// Deletes the tenant's unused files. Returns the number of stored blocks that need an operator's decision, because neither deleting
+    /// them nor adding them to the catalog is safe.
     async fn sweep(&self, tenant: &TenantId, before: &CatalogSummary) -> Result<usize, CatalogError> {
         // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write the list again even if
         // this process has already done so. The tenant's previous compactor may have overwritten it with an older list.
@@ -287,7 +289,8 @@ impl Compactor {
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
             let retention = self.deps.limits.for_tenant(tenant).total_retention();
-            // Add the grace period as a margin, because the timestamps of profiles can be slightly in the future.
+            // Compute the time before which all profiles have expired. Add `compactor.retention-grace` to the retention as a margin,
+            // because the timestamps of profiles can be slightly in the future.
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };

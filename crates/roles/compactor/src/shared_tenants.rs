@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 #[derive(Debug, Default)]
 pub(crate) struct SharedTenants(pub(crate) Mutex<BTreeMap<TenantId, Option<TakeoverTimer>>>);
 
-/// Tracks how long the first job of the plan has been waiting for another compactor, so that this process can take the job over. The job is
-/// identified by its first block.
+/// Measures how long another compactor has left the first planned merge of a tenant undone. If that lasts too long, this process runs the
+/// merge itself. The merge is identified by its first source block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TakeoverTimer {
     pub(crate) first_block: Ulid,

@@ -12,8 +12,8 @@ use crate::plan::MergeTask;
 use crate::shared_tenants::TakeoverTimer;
 
 const FOLDER: &str = "shared-merges/";
-/// If a tenant's blocks are not divided by service (into shards), other compactors help only when its backlog would fill at least this many
-/// merge jobs.
+/// How many merge jobs a tenant's unmerged blocks must fill before other compactors help with them. This threshold applies only if the
+/// tenant's blocks are not divided by service into shards.
 const BACKLOG_JOBS: usize = 4;
 
 impl Compactor {
@@ -73,9 +73,9 @@ impl Compactor {
         if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
             return Some(tasks.swap_remove(at));
         }
-        // All remaining jobs belong to other compactors. Take over the first job if it stays undone for half of `compactor.first-window`,
-        // because later jobs depend on it. Its compactor may be stuck, or may have excluded one of the job's blocks, which other processes
-        // cannot see.
+        // All remaining jobs are assigned to other compactors. Take over the first job if it stays undone for half of
+        // `compactor.first-window`, because later jobs depend on it. The assigned compactor may be stuck. It may also have excluded a block
+        // of the job from merging, which only that compactor knows.
         let first = tasks.into_iter().next()?;
         let now = self.deps.clock.monotonic();
         let first_block = first.job.blocks[0];

@@ -23,11 +23,11 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
 const TRIES_BEFORE_SKIPPING: u32 = 3;
-/// The stored size is measured again each time `1 / STEPS` of `compactor.retention-size` has been written. The same number of bytes is kept
-/// free as a margin.
+/// `compactor.retention-size` is divided by this number to get a step in bytes. Each time one such step has been written, the stored size
+/// is measured again. One step is also kept free as a margin.
 const STEPS: u64 = 64;
-/// A block is destroyed as a whole, so a merged block may hold at most `1 / SLICES` of `compactor.retention-size`. The newest blocks, up to
-/// the same number of bytes, are never destroyed.
+/// A merged block may hold at most a tenth of `compactor.retention-size`, because a block can only be destroyed as a whole. This constant
+/// is that divisor. The newest blocks, up to a tenth of the limit in total, are never destroyed.
 const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;
@@ -75,7 +75,7 @@ impl Compactor {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "cannot free space for compactor.retention-size; this will be retried"
+                    "cannot delete old blocks to keep the stored data below compactor.retention-size; this will be retried"
                 );
                 self.deps.clock.sleep(RETRY_PAUSE).await;
                 continue;
@@ -108,7 +108,7 @@ impl Compactor {
                 // One damaged catalog must not cause the disk to fill up for all tenants.
                 Err(error) => {
                     self.metrics.cleanup_failures_total.inc();
-                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot read or update the tenant's catalog; compactor.retention-size frees space from the other tenants only");
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot read or update the tenant's catalog; to stay below compactor.retention-size, old blocks are deleted from the other tenants only");
                 }
             }
         }
@@ -162,8 +162,8 @@ impl Compactor {
         let blocks = Vec::from_iter(oldest.iter().map(|candidate| candidate.block));
         let leaving = describe_blocks_to_remove(blocks.iter().map(|block| &*state.blocks[block]));
         self.begin_removal(tenant, &leaving).await;
-        // If a merge has just replaced one of the blocks, the commit removes nothing. That merge has written bytes, so the next size check
-        // comes soon.
+        // If a merge has just replaced one of the blocks, this commit removes nothing. Returning is safe: the bytes that the merge has
+        // written soon trigger another check of the stored size.
         if self.deps.catalog.delete_expired_blocks_now(tenant, &blocks).await? == 0 {
             return Ok(());
         }
@@ -179,8 +179,9 @@ impl Compactor {
         Ok(())
     }
 
-    /// Whether the task may run under `compactor.retention-size`. The blocks in its time range may hold at most a tenth of that limit. The
-    /// merged block will be destroyed as a whole, so a larger one would take too much newer data with it.
+    /// Whether the result of a merge would be small enough for `compactor.retention-size`. All blocks in the merge's time range may hold at
+    /// most a tenth of that limit. The merged block can only be destroyed as a whole, so a larger one would remove too much history at
+    /// once.
     pub(crate) fn fits_size_retention(&self, state: &CatalogState, task: &MergeTask) -> bool {
         // Tasks that create hourly sums are always allowed, because they only free space.
         let Some(bytes_max) = self.stored_bytes_max.filter(|_| task.hourly_labels.is_none()) else { return true };
@@ -192,8 +193,9 @@ impl Compactor {
     }
 }
 
-/// Chooses blocks to destroy with a total of at least `excess` bytes: expired blocks first, then the oldest. The newest `kept_bytes` are
-/// never chosen, because the storage may be full of other files, such as uploaded binaries.
+/// Chooses blocks to destroy, with a total of at least `excess` bytes: expired blocks first, then the oldest. Unexpired blocks are spared
+/// once only `kept_bytes` would remain. Otherwise other files that fill the storage, such as uploaded binaries, could displace even the
+/// newest profiles.
 fn choose_oldest(mut candidates: Vec<Candidate>, mut excess: u64, kept_bytes: u64) -> Vec<Candidate> {
     candidates.sort_by_key(|candidate| (!candidate.is_expired, candidate.newest_ns, candidate.block));
     let mut left: u64 = candidates.iter().map(|candidate| candidate.bytes).sum();

@@ -37,7 +37,7 @@ impl Compactor {
 #[derive(Debug)]
 pub struct CompactorRpc(Arc<Compactor>);
 
-/// Creates the gRPC service for `flamelake_rpc::App::with_grpc_service`.
+/// Creates the gRPC service that reports the compactor's status, for `flamelake_rpc::PortRoutes::with_grpc_service`.
 pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorRpc> {
     CompactorServiceServer::new(CompactorRpc(compactor))
 }

@@ -11,8 +11,8 @@ use crate::Compactor;
 use crate::agenda::CatalogSummary;
 
 impl Compactor {
-    /// Lists the tenants that this process is responsible for, sorted, and drops its state for all other tenants. It also stops timing the
-    /// grace periods of those tenants' expired blocks.
+    /// Returns the sorted tenants that this compactor is responsible for. For all other tenants, it drops their schedule, and stops
+    /// counting the grace periods of their expired blocks.
     pub(crate) async fn owned_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let all = self.deps.catalog.tenants().await?;
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
@@ -39,8 +39,8 @@ impl Compactor {
         if !self.agenda.is_poll_due(tenant, now) {
             return Ok(known);
         }
-        // If the catalog is cached, refresh it. That costs one request, as checking for a newer version does, and keeps the cached state
-        // recent enough to be updated incrementally.
+        // If the catalog is in the cache, update it instead of only checking for a newer version. Both cost one request. The update also
+        // keeps the cached copy recent, which avoids a full reload later.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
             return Ok(self.record_state(tenant, &*catalog.load_without_listing(tenant).await?));
         }

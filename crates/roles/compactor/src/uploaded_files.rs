@@ -11,8 +11,8 @@ use crate::Compactor;
 use crate::retention::time_past_retention;
 
 impl Compactor {
-    /// Deletes the tenant's expired uploads. They are listed whenever unused files are cleaned up (`is_sweeping`), and in every round while
-    /// an expired upload is in its grace period.
+    /// Deletes the tenant's uploaded profile files that have passed the retention. To save requests, it lists the files in only two cases.
+    /// Either the cleanup of unused files is running (`is_sweeping`), or an expired upload is still in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let condition = GracePeriodCondition::ExpiredUpload;

@@ -41,9 +41,9 @@ pub(crate) struct SeriesLimits {
 /// The series of one profile, with their hashes. The hashes are computed before the tenant's lock is taken.
 #[derive(Debug)]
 pub(crate) struct ProfileSeries<'a> {
-    /// The distinct series, each with the hash of its labels except the thread labels.
+    /// The profile's distinct series, each as a hash and its labels. The hash ignores labels that identify threads, such as `thread.id`.
     series: Vec<(u64, &'a [(String, String)])>,
-    /// The distinct series that have thread labels, each with the hash of all its labels.
+    /// The profile's distinct series that have labels which identify threads, such as `thread.id`. Here the hash includes all labels.
     threads: Vec<(u64, &'a [(String, String)])>,
     services: Vec<u64>,
     thread_labels: SampleLabelFilter<'a>,
@@ -90,7 +90,7 @@ pub(crate) enum Admission {
 pub(crate) struct ActiveSeries {
     clock: SharedClock,
     tenants: PerTenant<TenantSeries>,
-    /// The number of the five-minute counting period in which idle tenants were last removed.
+    /// When idle tenants were last removed. Time is counted in periods of five minutes, and this is the number of that period.
     swept: AtomicU64,
 }
 
@@ -148,11 +148,11 @@ struct TenantSeries {
     sampled: SeriesSet,
     /// Series that have only empty profiles. They are counted separately, so that they never use up the limit for series with samples.
     empty: SeriesSet,
-    /// The series that were stored with their thread labels.
+    /// The active series that were stored with labels that identify threads, such as `thread.id`.
     threads: RecentHashes,
     labels: LabelValues,
-    /// The values of labels that identify threads, such as `thread.id`. They are counted separately, because such labels never cause a
-    /// refusal, so an error message must not name them as the cause.
+    /// The values of labels that identify threads, such as `thread.id`. They are counted apart from the other labels, because they never
+    /// cause a refusal. The error message about too many series must therefore not blame them.
     thread_labels: LabelValues,
 }
 
@@ -295,8 +295,8 @@ impl RecentHashes {
         hashes.filter(|hash| !self.current.contains(hash) && !self.previous.contains(hash)).count()
     }
 
-    /// Marks hashes as seen in this period. The caller has already enforced `limit`; if it is 0 (disabled), `UNLIMITED_COUNT_MAX` bounds
-    /// the set.
+    /// Records hashes as seen in the current five-minute period. The caller has already enforced `limit`. If `limit` is 0, which means no
+    /// limit, the set still stops growing at `UNLIMITED_COUNT_MAX`.
     fn extend(&mut self, hashes: impl Iterator<Item = u64>, limit: usize) {
         for hash in hashes {
             if self.previous.remove(&hash) || limit > 0 || self.len() < UNLIMITED_COUNT_MAX {

@@ -12,8 +12,8 @@ use crate::label_values::ValueSample;
 /// over all distributors are estimated.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CardinalitySample {
-    /// Four sets: services, series, series with thread labels, and series with only empty profiles. Each is described by a subset of its
-    /// hashes and by its exact size.
+    /// Summaries of four sets: services, series, series with labels such as `thread.id`, and series that have only empty profiles. Each
+    /// summary has a sample of the set's hashes, and the exact size of the set.
     pub(crate) sets: [(ValueSample, usize); 4],
     /// The tenant's limits on services and on series, in that order.
     pub(crate) limits: [usize; 2],

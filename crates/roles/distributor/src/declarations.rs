@@ -1,8 +1,10 @@
-//! Handles a client's declarations that its values are states, or that they are cumulative.
+//! Handles two things that a client can declare about the values in its profiles:
 //!
-//! A *state* is a level at one moment, such as the memory in use. It is averaged over time instead of added up.
+//! - The values are *states*: measurements at one moment, such as the memory in use. Queries average them over time instead of adding them
+//!   up.
+//! - The values are *cumulative*: each profile includes the values of the earlier ones.
 //!
-//! Every protocol converts its declarations into the series labels `__states__` and `__delta__`, so this module has the rules for all
+//! Every ingest protocol converts these declarations into the series labels `__states__` and `__delta__`, so this module serves all
 //! protocols.
 
 use std::collections::BTreeSet;
@@ -14,23 +16,26 @@ use crate::error::DiscardReason;
 use crate::metrics::Metrics;
 use crate::refusals::DiscardReport;
 
-/// The value of the label `__states__` by which a client declares that all values of a profile are levels at one moment (states). Such
-/// values are averaged over time instead of added up.
+/// A client sets the label `__states__` to this value to declare that all values of a profile are measurements at one moment. An example is
+/// the memory in use. Queries average such values over time instead of adding them up.
 pub(crate) const ALL_TYPES: &str = "*";
 
 const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
                           sums over time count them repeatedly: send differences, for example with flamelake scrape, with \
                           ?seconds=, or with several files in one flamelake push";
 
-/// Returns the value of the label `__states__` to store for a profile. A *state* is a sample type that is averaged over time, such as the
-/// memory in use. The value lists the types that the client declares as states and that the server does not already treat as states.
-/// Returns `None` if the list is empty, so that the usual declarations of SDKs add no label.
+/// Returns the value of the label `__states__` to store for a profile. This label lists sample types that queries average over time, such
+/// as the memory in use.
+///
+/// The result has the types that the client has `declared`, except those that the server averages anyway. It is `None` if no type is left,
+/// so the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_snapshot_type(&format!("{name}:{kind}"));
-    // A client may declare that all values of a profile are states (levels that are averaged over time). If the profile has known states,
-    // only those count. In a Go heap profile, that is the memory in use, but not the allocations.
+    // A client may declare that all sample types of a profile are to be averaged over time. Ignore that if the server already knows some of
+    // the types as averaged. In a Go heap profile, for example, the memory in use is averaged, but the allocations must still be added up.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
-    // Also compare with dashes replaced, because the normalisation of .NET profiles turns dashes in sample types into underscores.
+    // Check whether the client has declared this sample type. Also try the declared name with underscores for dashes, because the sample
+    // types of .NET profiles are renamed in that way.
     let is_named = |kind: &str| declared.split(':').any(|one| one == kind || one.replace('-', "_") == kind);
     let states = types.iter().filter(|kind| !is_known(kind) && (covers_all || is_named(kind)));
     Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())
@@ -48,7 +53,8 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
     (!services.is_empty()).then_some(CUMULATIVE)
 }
 
-/// Whether a series declares cumulative values. Profiles from godeltaprof are always differences, regardless of their `__delta__` label.
+/// Whether a series declares that its values are cumulative, so that each profile includes the earlier ones. Go's godeltaprof library
+/// always sends only the change since its previous profile, so its `__delta__` label is ignored.
 fn is_cumulative(series: &PushSeries) -> bool {
     series.label(label_name::DELTA) == "true" && !series.label(label_name::NAME).starts_with("godeltaprof_")
 }

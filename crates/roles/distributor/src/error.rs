@@ -177,8 +177,10 @@ impl PushError {
         }
     }
 
-    /// Whether a retry of the same push can succeed soon. The limits on series and services do not count as transient: they clear only when
-    /// other series become inactive. A collector that kept retrying would delay the profiles of all other programs that send through it.
+    /// Whether a retry of the same push can succeed soon.
+    ///
+    /// The limits on active series and services are not transient, because room appears only when other series become inactive. If a
+    /// collector kept retrying such a push, it would delay the profiles of all other programs that send through it.
     pub(crate) fn is_transient(&self) -> bool {
         use ErrorCode::{Aborted, Canceled, DeadlineExceeded, ResourceExhausted, Unavailable};
         match self {

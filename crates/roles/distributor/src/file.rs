@@ -14,18 +14,18 @@ use crate::otlp;
 /// The number of the field `time_nanos` in a pprof message.
 const TIME_NANOS: u32 = 9;
 
-/// Decodes a file. `stated` is the format that the sender declared, if any.
+/// Decodes an uploaded profile file. `declared_format` is the format that the sender named, if any.
 ///
 /// # Errors
 /// The file is malformed, has an unknown format, or exceeds a limit.
 pub fn decode_profile_file(
     body: &Bytes,
     content_type: &str,
-    stated: Option<Format>,
-    source: &IngestQueryParams,
+    declared_format: Option<Format>,
+    request_params: &IngestQueryParams,
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
-    let (plain, is_json) = match decode(body, content_type, stated, source, limits) {
+    let (plain, is_json) = match decode(body, content_type, declared_format, request_params, limits) {
         Err(FormatError::Otlp { plain, is_json }) => (plain, is_json),
         other => return other,
     };
@@ -36,8 +36,8 @@ pub fn decode_profile_file(
         UndecodedExportRequest::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
     let batch =
-        otlp::decode_batch(&request, false, source.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
-    let apply = |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, source)).collect();
+        otlp::decode_batch(&request, false, request_params.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
+    let apply = |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
     Ok(DecodedBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
 }
 

@@ -101,8 +101,8 @@ impl Distributor {
         warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
-            // The label `__delta__` was needed only for the warning above. Remove it, so that it does not count against the limit on
-            // labels.
+            // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
+            // that it does not count against the limit on labels.
             one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
             if is_average && one.label(label_name::SNAPSHOT_SAMPLE_TYPES).is_empty() {
                 one.labels.push((label_name::SNAPSHOT_SAMPLE_TYPES.to_owned(), ALL_TYPES.to_owned()));
@@ -118,8 +118,8 @@ impl Distributor {
         })?;
         for message in &skipped {
             let reason = DiscardReason::PartlyLeftOut;
-            // If part of the body was stored, the size of the skipped rest is unknown, so count 0 bytes. If nothing was stored, count the
-            // whole body.
+            // Choose how many bytes to count as discarded. If no profile was stored, that is the whole body. Otherwise the size of the
+            // skipped part is unknown, so count 0.
             let bytes = if stored == 0 { bytes } else { 0 };
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });

@@ -12,7 +12,7 @@ use crate::rate_limit::Rate;
 
 const MIB: f64 = 1_048_576.0;
 
-/// The limits that apply to a push. 0 = no limit, except for the label limits.
+/// The limits that apply to a push. A value of 0 means no limit, except in the field `labels`.
 #[derive(Clone, Debug)]
 pub(crate) struct PushLimits {
     pub(crate) rate: Rate,

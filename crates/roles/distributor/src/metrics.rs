@@ -15,11 +15,11 @@ use crate::costs::Costs;
 use crate::error::DiscardReason;
 use crate::refusals::{DiscardReport, Refusals};
 
-/// Maximum number of usage groups (named sets of profiles whose bytes are counted separately) that get their own counters, over all
-/// tenants.
+/// Maximum number of usage groups that get their own counters, over all tenants. A usage group is a named set of a tenant's profiles whose
+/// bytes are counted separately.
 const USAGE_GROUPS_MAX: usize = 1000;
-/// Each tenant gets counters for at least this many usage groups (named sets of its profiles), even if other tenants have used up
-/// [`USAGE_GROUPS_MAX`].
+/// Each tenant gets counters for at least this many usage groups, even if other tenants have used up [`USAGE_GROUPS_MAX`]. A usage group is
+/// a named set of a tenant's profiles.
 const USAGE_GROUPS_RESERVED: usize = 20;
 
 flamelake_runtime::metrics! {
@@ -85,8 +85,8 @@ struct CountedGroups {
 }
 
 impl CountedGroups {
-    /// Returns whether the usage group (a named set of the tenant's profiles) has its own counters, and assigns them if the limits allow.
-    /// `tenant` is the value of the metric label.
+    /// Gives a usage group its own counters if the limits allow, and returns whether it has them. A usage group is a named set of a
+    /// tenant's profiles. `tenant` is the value of the metric label `tenant`.
     fn admit(&mut self, tenant: &str, group: &str) -> bool {
         if self.by_tenant.get(tenant).is_some_and(|groups| groups.contains(group)) {
             return true;
@@ -125,8 +125,8 @@ pub(crate) struct Metrics {
     pub(crate) counters: Counters,
     /// The totals per service, for `/api/v1/costs`.
     pub(crate) costs: Arc<Costs>,
-    /// The tenants that have their own counters. The number identifies the tenant's life: it changes when a tenant is erased and its name
-    /// is used again.
+    /// The tenants that have their own counters. The number beside each tenant changes when the tenant is erased and its name is used
+    /// again.
     tenants: Arc<RwLock<HashMap<TenantId, u64>>>,
     tenants_max: usize,
     usage_groups: Arc<Mutex<CountedGroups>>,

@@ -25,7 +25,8 @@ pub(crate) enum NotStored {
 #[derive(Debug)]
 pub(crate) struct DroppedData {
     reason: DiscardReason,
-    /// The number of profiles to count as discarded. It is 1 for each dropped series, and 0 if only a part of a series was dropped.
+    /// The number of profiles to count as discarded. Each dropped series counts as one profile. It is 0 if only details were dropped, such
+    /// as some labels.
     profiles: u64,
     message: Cow<'static, str>,
 }
@@ -47,10 +48,11 @@ impl<E: Into<PushError>> From<E> for NotStored {
 pub(crate) struct ProfileStats {
     /// The size of the profile as it was sent. After decompression, it is replaced by the uncompressed size including labels.
     pub(crate) bytes: u64,
-    /// Whether the profile was decompressed and its request is within the size limit.
+    /// Whether the profile counts as received in the metrics. It does if it could be decompressed, and its request is within the size
+    /// limit.
     pub(crate) is_received: bool,
-    /// The usage groups (named sets of profiles) to which the profile belongs. `None` until it has passed the rate limit, and if the tenant
-    /// has no groups.
+    /// The usage groups to which the profile belongs. A usage group is a named set of a tenant's profiles. `None` if the tenant has no
+    /// groups, or if the profile has not passed the rate limit yet.
     pub(crate) groups: Option<Vec<UsageGroup>>,
     /// The number of label names that were sanitised.
     pub(crate) sanitized: usize,
@@ -88,7 +90,7 @@ impl ProfileStats {
                 return metrics.costs.add(tenant, service, bytes, samples, took);
             }
             Err(NotStored::Dropped(all)) => (all.reason, all.profiles, &*all.message),
-            // The profiles of an oversized request are counted once, for the whole request.
+            // Do not count this profile here. If a request is too large, all its profiles are counted together when the request is refused.
             Err(NotStored::Refused(PushError::Rejected { reason: DiscardReason::BodySizeLimitExceeded, .. })) => return,
             Err(NotStored::Refused(PushError::Rejected { reason, message })) => (*reason, 1, &**message),
             Err(NotStored::Empty | NotStored::Refused(_)) => return,
@@ -102,9 +104,12 @@ impl ProfileStats {
     }
 }
 
-/// Whether a discard is counted for the profile's usage groups (named sets of profiles with their own counters). A refusal by the rate
-/// limit is not, because that limit applies to the whole tenant. Nor are profiles that relabelling drops or that have no positive value,
-/// because they are not considered a loss.
+/// Whether a discarded profile is also counted for its usage groups, which are named sets of profiles with their own counters. Three
+/// reasons are not counted:
+///
+/// - The rate limit, because it applies to the whole tenant.
+/// - Relabelling rules, because they drop profiles on purpose.
+/// - Negative values, because a profile without positive values is not considered a loss.
 fn counts_for_usage_groups(reason: DiscardReason) -> bool {
     !matches!(reason, DiscardReason::RateLimited | DiscardReason::DroppedByRelabelRules | DiscardReason::NegativeValues)
 }

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const SHARDS: usize = 64;
 
-/// One part of the map from tenants to their state. The number identifies the tenant's life (`TenantLife`): it changes when a tenant is
-/// erased and its name is used again.
+/// One part of the map from tenants to their state. Each state is stored with a number that changes when the tenant is erased and its name
+/// is used again.
 type Shard<T> = RwLock<HashMap<TenantId, (u64, Arc<Mutex<T>>)>>;
 
 /// A map with one value of `T` per tenant, created on first use. A tenant that is removed and created again under the same name gets a new

@@ -155,8 +155,8 @@ struct Pipeline<'a> {
 impl Pipeline<'_> {
     /// The first half of the steps: decodes the profile, and checks whether it may be stored.
     fn admit(&mut self, content: ProfileContent) -> Result<AdmittedProfile, NotStored> {
-        // Compute these two values first. They describe the content as the client sent it, and the step that decompresses the profile
-        // consumes that content.
+        // Compute the content hash and the size estimate first. Both need the bytes as the client sent them, and `unpack` consumes those
+        // bytes.
         let hash = self.request.usage.hash(&content);
         let estimate = self.request.rate_estimate(&content, &self.job.labels);
         let time_ns = self.unpack(content)?;
@@ -221,8 +221,8 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Applies the tenant's rate limit, which admits or refuses the whole request. `estimate` is the size that was assumed for this profile
-    /// when the request's total size was estimated.
+    /// Applies the tenant's rate limit, which admits or refuses the whole request. The request is counted by the estimated sizes of its
+    /// profiles. `estimate` is the estimate for this profile, in bytes.
     fn limit_rate(&self, estimate: u64) -> Result<(), NotStored> {
         let Request { tenant, limits, rate_bytes, rate_decision, .. } = self.request;
         let limiter = &self.tools.limiter;
@@ -231,8 +231,8 @@ impl Pipeline<'_> {
         // The first profile that gets here counts the whole request against the rate limit. The other profiles of the request reuse that
         // decision.
         if rate_decision.get_or_init(|| limiter.take(tenant, rate, bytes)).is_ok() {
-            // The size estimate comes from the gzip trailer, which is too low for nested or concatenated gzip streams. Count the difference
-            // against the rate limit, so that such input cannot bypass it.
+            // The profile may be larger than estimated. The estimate is the size in the gzip trailer, which is too low for nested or
+            // concatenated gzip streams. Count the excess against the rate limit, so that such input cannot bypass the limit.
             if rate_bytes.is_some() && self.tally.bytes > estimate {
                 limiter.overdraw(tenant, rate, self.tally.bytes - estimate);
             }
@@ -350,8 +350,8 @@ impl Pipeline<'_> {
         let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
-            // Remove the hidden label `__states__`, which lists the sample types that are averaged over time, during the checks. It must
-            // not count against the label limits.
+            // Remove the hidden label `__states__` while the labels are checked, so that it does not count against the label limits. It
+            // lists the sample types that queries average over time.
             set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, None);
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::STRIPPED_BY_SAMPLING, Some("true"));
@@ -368,7 +368,7 @@ impl Pipeline<'_> {
         }
         if shed > 0 {
             let message = format!(
-                "{shed} labels that describe the machine were left out: a series may have at most {} labels (max_label_names_per_series)",
+                "{shed} labels that describe the machine were left out of the profile, because a series may have at most {} labels (max_label_names_per_series)",
                 limits.names_max
             );
             self.tally.dropped_parts.push(DroppedData::new(DiscardReason::MaxLabelNamesPerSeries, 0, message));
@@ -410,7 +410,7 @@ impl Pipeline<'_> {
         if self.tools.series.admit(tenant, limits, &series)? == Admission::WithoutThreadLabels {
             split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
             let message = format!(
-                "labels of threads, cores and messages, such as thread.id, were left out, because with them the active series would exceed \
+                "sample labels that name a thread, a CPU core or a message, such as thread.id, were left out, because with them the active series would exceed \
                  {THREAD_ROOM_PERCENT} % of {} (max_global_series_per_tenant); all samples are stored",
                 limits.series_max
             );

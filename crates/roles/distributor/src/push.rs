@@ -27,7 +27,8 @@ use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, PushSeries, UnvalidatedProfile};
 
-/// `distributor.push.timeout` applies to this many bytes of encoded profiles. A larger push gets a multiple of the timeout.
+/// A push gets one `distributor.push.timeout` for each started portion of this many bytes. For example, 9 MiB of encoded profiles get three
+/// times the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
 /// The service of the request's first profile. If the whole request is refused, `/api/v1/discarded` lists it under this service.
@@ -116,8 +117,8 @@ impl Distributor {
             }
         }
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
-        // The decoder may have added empty profiles for idle processes at the end. `names` has no entries for them, so `zip` leaves their
-        // outcomes out of the report.
+        // Build the report only for the profiles that the client sent. The decoder may have appended empty profiles that represent idle
+        // processes. Those have no entry in `names`, so `zip` drops their outcomes.
         Ok(PushReport::new(names.into_iter().zip(outcomes), rate_wait))
     }
 
@@ -212,8 +213,8 @@ impl Distributor {
     async fn append(&self, request: AppendRequest) -> Vec<Result<(), StatusError>> {
         let tenant = request.tenant.clone();
         let count = request.frames.len();
-        // Scale the timeout with the size of the push. A push that times out may still be stored, which leaves the client unsure, so size
-        // alone must not cause a timeout.
+        // Give a larger push a longer timeout. After a timeout, the client cannot know whether its push was stored, so a push should not
+        // time out merely because it is large.
         let bytes: usize = request.frames.iter().map(|frame| frame.encoded.len()).sum();
         let periods = u32::try_from(bytes.div_ceil(BYTES_PER_TIMEOUT).max(1)).unwrap_or(u32::MAX);
         let timeout = self.config.push_timeout.saturating_mul(periods);

@@ -24,8 +24,8 @@ pub(crate) struct RateLimiter {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    /// The bytes by which an admitted request exceeded the size of the token bucket. This debt is repaid from tokens that arrive while the
-    /// bucket is full. Until it is repaid, other oversized requests are refused.
+    /// The debt from an admitted request that was larger than the token bucket: the bytes by which it exceeded the bucket's size. Tokens
+    /// that would overflow the full bucket repay the debt. Until it is repaid, other requests that are larger than the bucket are refused.
     owed: f64,
     at: Duration,
 }
@@ -57,10 +57,12 @@ impl RateLimiter {
         Self { clock, distributors, buckets: Mutex::default() }
     }
 
-    /// Takes `bytes` from the tenant's bucket if it has enough tokens. Otherwise returns how long the caller must wait for enough tokens.
+    /// Takes `bytes` from the tenant's token bucket if it has enough tokens. Otherwise returns how long the caller must wait for enough
+    /// tokens.
     ///
-    /// A request that is larger than the bucket passes when the bucket is full, and the next such request is refused until the debt is
-    /// repaid. Every request within the size limit can therefore pass eventually, and the average rate still holds.
+    /// A request that is larger than the whole bucket is admitted when the bucket is full. Its excess bytes become a debt, and further such
+    /// requests are refused until new tokens have repaid it. So every request within the size limit can pass eventually, and the average
+    /// rate still holds.
     pub(crate) fn take(&self, tenant: &TenantId, rate: Rate, bytes: u64) -> Result<(), Duration> {
         let wanted = bytes as f64;
         let taken = self.with_bucket(tenant, rate, |bucket, rate| {

@@ -40,8 +40,8 @@ pub(crate) type Refusal = pushes::Refusal<DiscardReason>;
 fn find_outcome(refusal: &Refusal) -> Outcome {
     match refusal.reason {
         _ if refusal.profiles == 0 => Outcome::Stored,
-        // With `PartlyLeftOut`, bytes are counted only if no part of the file was stored. So 0 bytes means that the rest of the file was
-        // stored.
+        // `PartlyLeftOut` means that the decoder skipped a part of an uploaded file. Its bytes are counted only if none of the file was
+        // stored. So 0 bytes means that the other parts were stored.
         DiscardReason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
         DiscardReason::PartlyLeftOut
         | DiscardReason::NegativeValues
@@ -64,7 +64,8 @@ type Entries = Arc<Mutex<VecDeque<Refusal>>>;
 /// The tenants with refusals, and the order in which they last had one.
 #[derive(Default)]
 struct RecentTenants {
-    /// For each tenant: its key in the map `order`, and its list of recent refusals.
+    /// For each tenant, a sequence number and the list of its recent refusals. The number is the tenant's key in `order`, which sorts the
+    /// tenants by their last refusal.
     entries: HashMap<TenantLife, (u64, Entries)>,
     order: BTreeMap<u64, TenantLife>,
 }

@@ -57,12 +57,12 @@ struct Reports {
 
 /// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
 /// find no profiles.
-pub fn report_routes(members: Arc<dyn Broadcaster>, tenancy: Tenancy, clock: SharedClock) -> Router {
+pub fn report_routes(distributors: Arc<dyn Broadcaster>, tenancy: Tenancy, clock: SharedClock) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
         .route("/api/v1/costs", get(costs))
         .route("/api/v1/cardinality", get(cardinality))
-        .with_state(Reports { members, tenancy, clock })
+        .with_state(Reports { members: distributors, tenancy, clock })
 }
 
 impl Reports {

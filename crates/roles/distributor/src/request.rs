@@ -33,9 +33,11 @@ pub(crate) struct ProfileJob {
     pub(crate) is_alone: bool,
 }
 
-/// Returns the time between the first and the last profile of a recording, such as a JFR file that was split into many profiles. The
-/// profiles of a recording all have the same id; for other requests, the result is zero. The caller adds this time to `reject_older_than`,
-/// so that all profiles pass if the last one does.
+/// Returns the time between the first and the last profile of a recording, such as a JFR file that was split into many profiles. A
+/// recording is recognised by all its profiles having the same id. For other requests, the result is zero.
+///
+/// The caller adds this time to the age limit `reject_older_than`. So if the recording's last profile is recent enough, all its profiles
+/// are.
 pub(crate) fn recording_span(jobs: &[ProfileJob]) -> Duration {
     let time = |job: &ProfileJob| match &job.content {
         ProfileContent::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
@@ -58,9 +60,9 @@ pub(crate) struct Request {
     /// The estimated size of the request for the rate limit: the sum of [`Request::rate_estimate`] over its profiles. `None` for a single
     /// profile, whose exact size is used.
     pub(crate) rate_bytes: Option<u64>,
-    /// The decision of the rate limit, with the time to wait after a refusal. One decision applies to all profiles of the request.
-    /// Otherwise, the first profiles of a large request would use up the burst at each attempt, and the later profiles would never be
-    /// stored.
+    /// Whether the rate limit has admitted this request. After a refusal, it holds the time to wait. One decision applies to all profiles
+    /// of the request. Otherwise the first profiles of a large request would use up the allowance at each retry, and the later ones would
+    /// never be stored.
     pub(crate) rate_decision: OnceLock<Result<(), Duration>>,
     /// The number of profiles decompressed so far.
     profiles: AtomicU64,

@@ -39,7 +39,7 @@ pub struct RouteDeps {
 
 impl std::fmt::Debug for RouteDeps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("RouteDeps")
+        f.write_str("IngesterRouterDeps")
     }
 }
 
@@ -53,7 +53,7 @@ pub struct RoutedIngesters {
 
 impl std::fmt::Debug for RoutedIngesters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("RoutedIngesters")
+        f.write_str("IngesterRouter")
     }
 }
 
@@ -128,8 +128,8 @@ impl RoutedIngesters {
         let mut outcomes = vec![None; frames.len()];
         let bytes = frames.iter().map(|frame| frame.encoded.len() as u64).sum();
         let tenant_needs = self.tenant_rates.tenant_shards(&tenant, bytes);
-        // Profiles of one service usually go to the same ingesters, so cache the lookups. The key is the service, and the numbers of
-        // ingesters over which the tenant and the service are spread.
+        // Cache the ring lookups, because profiles of one service usually go to the same ingesters. The key has three parts: the service
+        // name, the tenant's number of ingesters, and the service's number of ingesters.
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
         for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
@@ -144,7 +144,8 @@ impl RoutedIngesters {
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
             let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
-            // Request more ingesters than the service is spread over, so that even the last of those has fallbacks after it.
+            // The service is spread over `shards` ingesters. Look up a few more, so that each of them is followed by enough fallbacks in
+            // the list.
             let candidates =
                 known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
                     members: self

@@ -8,7 +8,7 @@ use flamelake_model::label_name;
 
 use crate::labels::{self, LabelPairs};
 
-/// Selects the sample labels of one profile by their meaning, such as those that name a thread.
+/// A filter for the labels on a profile's samples. It selects labels by what they describe, for example all labels that identify a thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SampleLabelFilter<'a> {
     meanings: &'static [LabelMeaning],

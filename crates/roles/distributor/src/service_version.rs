@@ -1,5 +1,5 @@
-//! Writes the version of a service (the location of its source code) into the build id of each mapping (loaded binary) of a profile
-//! (docs/compatibility/ingest.md#source-code-labels).
+//! Stores the location of a service's source code in its profiles (docs/compatibility/ingest.md#source-code-labels). The location consists
+//! of a repository, a Git ref and a root path. It is written into the build id of each binary that the profile lists.
 
 use flamelake_pprof::frame::ProfileFrame;
 
@@ -16,7 +16,7 @@ pub(crate) struct ServiceVersion<'a> {
 }
 
 impl<'a> ServiceVersion<'a> {
-    /// Returns `None` if all three labels are absent or empty.
+    /// Reads the labels `service_repository`, `service_git_ref` and `service_root_path`. Returns `None` if all three are absent or empty.
     pub(crate) fn from_labels(labels: &'a [(String, String)]) -> Option<Self> {
         let get = |name: &str| labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value.as_str());
         let found = Self { repository: get(REPOSITORY), git_ref: get(GIT_REF), root_path: get(ROOT_PATH) };

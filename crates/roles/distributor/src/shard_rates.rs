@@ -21,8 +21,8 @@ const WINDOW_SECONDS: f64 = 60.0;
 const SERVICES_MAX: usize = 100_000;
 /// Minimum time between sweeps, which remove quiet services when the table is full.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
-/// A service goes back to fewer ingesters only when its current ingesters could accept this many times its push rate. This hysteresis keeps
-/// their number from oscillating.
+/// A service moves to fewer ingesters only if the capacity of its current ingesters exceeds its push rate by this factor. The margin keeps
+/// the number of ingesters from oscillating.
 const SHRINK_BELOW: f64 = 4.0;
 const SHARDS_MAX: u32 = 1 << 10;
 

@@ -95,7 +95,7 @@ async fn run<T: Send + 'static>(
         work()
     });
     work.await.map_err(|error| {
-        tracing::error!(error = %error, "a thread that decodes profiles panicked or was cancelled");
+        tracing::error!(error = %error, "internal error: a thread that decodes profiles panicked or was cancelled");
         StatusError::internal("internal error while decoding the profiles; see the server logs")
     })
 }

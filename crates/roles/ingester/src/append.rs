@@ -1,8 +1,10 @@
-//! The write path. A push opens the tenant's mark, reserves memory and is deduplicated. It is then written to the write-ahead log, added to
-//! the head (the recent rows in memory) and acknowledged.
+//! The ingester's write path. A push goes through these steps:
 //!
-//! A *mark* is an entry in the tenant's catalog that directs queries to this ingester (see `marks.rs`). A log is *sealed* when another
-//! process has closed it permanently, in order to recover its rows.
+//! - It makes sure that the tenant's catalog directs queries to this ingester. That catalog entry is called a *mark* (see `marks.rs`).
+//! - It reserves memory, and profiles that were already stored are dropped.
+//! - It is written to the write-ahead log, added to the rows in memory, and acknowledged.
+//!
+//! A log is *sealed* when another process has closed it permanently, in order to recover its rows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +28,13 @@ use crate::shared::IngesterState;
 /// columns, and new symbols are indexed.
 const HEAD_BYTES_PER_FRAME_BYTE: u64 = 6;
 
-/// How long a push waits for a new write-ahead log after it has found the current one sealed (permanently closed to writes).
+/// How long a push waits for a new write-ahead log if another process has permanently closed the current one.
 pub(crate) const NEXT_LOG_WAIT: Duration = Duration::from_secs(5);
 
 type Outcome = Result<(), StatusError>;
 
-/// The outcome of each encoded profile (frame) of a request. If the write failed because another process had closed (sealed) the log, it
-/// also has the name of that log.
+/// The result of one attempt to write a push. `outcomes` has one entry per encoded profile. `sealed` names the write-ahead log if the write
+/// failed because another process had permanently closed that log.
 struct AppendResult {
     outcomes: Vec<Outcome>,
     sealed: Option<String>,
@@ -44,8 +46,8 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The write-ahead log to write to. It is chosen before the mark (the catalog entry that directs queries to this ingester) is opened,
-    /// because a mark names one log.
+    /// The write-ahead log to write to. It is chosen first, because `mark` must name this log. A mark is the catalog entry that directs the
+    /// tenant's queries to this ingester.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkGuard>,
     _reservation: Reservation,
@@ -78,8 +80,8 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     shared.bucket.check_free_space().map_err(|error| StatusError::from_coded(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
-    // Open the mark (the catalog entry that directs queries to an ingester) before writing. Otherwise a query could miss rows that have
-    // been acknowledged.
+    // Before writing, make sure that the tenant's catalog directs queries to this ingester. Without that entry (a mark), a query could miss
+    // rows that have been acknowledged.
     let mark = match &journal {
         Ok(journal) if shared.needs_marks => {
             Some(marks::acquire(shared, &head, &journal.log_name()).await.map_err(to_status)?)
@@ -118,8 +120,8 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     if written.is_ok() {
         trace_until_flushed(shared, &tenant);
     }
-    // Wait for other requests that are writing the same profiles only after this request's own write. Otherwise two requests with common
-    // profiles could wait for each other.
+    // Some profiles may be retries that a concurrent request is still writing. Wait for those only now, after this request's own write.
+    // Otherwise two requests with common profiles could deadlock.
     let mut settled = Vec::with_capacity(outcomes.len());
     for outcome in outcomes {
         settled.push(match outcome {
@@ -196,8 +198,8 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
                 .map_err(IngesterError::from),
             Err(error) => Err(error),
         };
-        // The rows are now in memory, or the write has failed. So this push no longer has to protect the mark (the catalog entry that
-        // directs queries to this ingester) from being closed.
+        // The rows are now in memory, or the write has failed. So release the guard that kept the tenant's mark open during the write. A
+        // mark is the catalog entry that directs queries to this ingester.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

@@ -27,8 +27,8 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
-    /// Creates an empty builder. Its blocks continue each write-ahead log after the last segment that the catalog `state` already has in
-    /// blocks.
+    /// Creates an empty builder. The catalog `state` tells up to which segment each write-ahead log is already in blocks. The new blocks
+    /// start after those segments.
     pub fn new(tenant: &TenantId, state: &CatalogState) -> Result<Self, IngesterError> {
         let head = Head::new(MemoryAccount::new(u64::MAX), 1, IngesterConfig::default().partition_stacks_max);
         Ok(Self { own: head.open_tenant(tenant, state.version, &state.covered)?, head, seen: HashSet::new() })
@@ -36,14 +36,14 @@ impl BlockBuilder {
 
     /// Adds the tenant's encoded profiles from one log segment. The segments of a log must be added in ascending order. A profile that is
     /// in two logs is added once.
-    pub fn add(&mut self, log: &str, seq: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
+    pub fn add(&mut self, log_name: &str, segment_number: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
         let tenant = &self.own.tenant;
         let mut scratch = AppendBuffers::default();
         for bytes in frames {
             let frame = ProfileFrame::decode(bytes)
                 .map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
             if self.seen.insert(DedupKey::new(tenant, 0, frame.strings.get(frame.service_name), frame.id)) {
-                self.own.apply(&self.head, log, seq, &[frame], Duration::ZERO, &mut scratch);
+                self.own.apply(&self.head, log_name, segment_number, &[frame], Duration::ZERO, &mut scratch);
             }
         }
         Ok(())
@@ -54,8 +54,8 @@ impl BlockBuilder {
         self.head.memory.used_bytes()
     }
 
-    /// Encodes the rows that were added since the last call as blocks, and frees them. `state` must already record the log segments of the
-    /// blocks that earlier calls returned as stored.
+    /// Encodes the rows that were added since the last call as blocks, and frees them. If an earlier call returned blocks, `state` must
+    /// already record their log segments as stored.
     pub fn take_blocks(
         &self,
         catalog: &CatalogStore,

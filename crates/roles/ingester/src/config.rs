@@ -15,8 +15,8 @@ flamelake_config::section! {
         "ingester.flush-interval" => pub flush_interval: Duration = Duration::from_secs(15 * 60),
         /// Age at which a tenant's rows are written into a block if they are smaller than 4 MiB in total. Waiting longer saves requests to
         /// the bucket. The rows are written earlier if the write-ahead log is long or memory is low, but not before
-        /// `ingester.flush-interval`. 0 = 4h if the log is in the bucket and `ingester.flush-interval` is at least 15m, and otherwise
-        /// `ingester.flush-interval`.
+        /// `ingester.flush-interval`. 0 = automatic. That is 4h if the log is in the bucket and `ingester.flush-interval` is at least 15m.
+        /// Otherwise it equals `ingester.flush-interval`.
         "ingester.small-flush-interval" => pub small_flush_interval: Duration = Duration::ZERO,
         /// Maximum size of a tenant's rows in memory before they are written into a block.
         "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(512 << 20),
@@ -29,8 +29,9 @@ flamelake_config::section! {
         "ingester.dedup-ids-max" => pub dedup_ids_max: usize = 2_000_000,
         /// Maximum number of tenants with rows in the memory of this ingester.
         "ingester.tenants-max" => pub tenants_max: usize = 100_000,
-        /// How long a single server that stops, or an ingester that leaves the cluster, may take to write its rows into blocks. The rest stays
-        /// in its log, and is read by another ingester or at the next start. Set it below the time after which the process is killed.
+        /// How long an ingester may spend writing its rows into blocks when it leaves the cluster, or when a single server stops. Remaining
+        /// rows stay in the write-ahead log, and are recovered by another ingester or at the next start. Set it below the time after which
+        /// the process is killed.
         "ingester.shutdown-timeout" => pub shutdown_timeout: Duration = Duration::from_secs(120),
         /// Maximum number of nodes in the tree that stores a service's call stacks. When a service reaches it, the ingester starts a new
         /// symbol table, so that constantly changing code cannot fill the memory.

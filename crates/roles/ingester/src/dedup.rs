@@ -70,7 +70,7 @@ struct Inner {
     stored: StoredKeys,
 }
 
-/// Indexes of the stored keys that determine which key is evicted next.
+/// The keys of recently stored profiles, ordered in several ways so that the next key to forget can be found quickly.
 #[derive(Debug, Default)]
 struct StoredKeys {
     /// Each tenant's keys with the monotonic time at which they were stored, oldest first. No queue is empty.

@@ -13,9 +13,10 @@ use prometheus::Registry;
 /// Registers this ingester in the ring (the cluster's member list), so that queriers find it.
 #[async_trait]
 pub trait RingRegistrar: Send + Sync + std::fmt::Debug {
-    /// Registers this ingester in the cluster again, and returns once every new query includes it. Another ingester that closed (sealed)
-    /// this ingester's write-ahead log has also removed it from the member list. So the ingester awaits this call before it accepts pushes
-    /// into a new log.
+    /// Registers this ingester in the cluster again, and returns once every new query includes it.
+    ///
+    /// This is needed after another ingester has considered this one dead, closed its write-ahead log, and removed it from the member list.
+    /// The call must complete before pushes are accepted into a new log.
     async fn register_again(&self);
 
     /// Whether queriers contact this ingester only if the tenant's catalog has an entry (a mark) for it. If so, a push must add that entry

@@ -43,8 +43,8 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
     by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
 }
 
-/// The in-memory rows of one service that are not yet in any block. These may be only some of the rows in a flushed batch (a generation).
-/// Another ingester's recovery or a catalog repair may already have put the earlier rows into blocks.
+/// The in-memory rows of one service that are not yet in any block: those from the log segments after `above`. Earlier rows may be in
+/// memory too. They are skipped if another ingester's recovery or a catalog repair has already put them into blocks.
 #[derive(Clone, Copy)]
 struct UncoveredRows<'a> {
     head: &'a PartitionHead,

@@ -24,8 +24,10 @@ pub enum IngesterError {
     /// The first push of this profile failed with this error. A retry that waited for that push gets the same error.
     #[error("{0}")]
     FirstPush(StatusError),
-    /// The query must be planned again with a newer catalog. Either its catalog version lacks blocks whose rows have already been dropped
-    /// from memory, or it is older than the version that this ingester first loaded.
+    /// The query was planned with a catalog version that is too old, so it must be planned again. There are two causes:
+    ///
+    /// - This ingester has dropped rows from memory that are only in the blocks of a newer version.
+    /// - The version is older than the first one that this ingester loaded for the tenant.
     #[error(
         "catalog version {version} of tenant {tenant} is too old for this ingester: the query must be retried with a newer catalog version"
     )]
@@ -37,7 +39,7 @@ pub enum IngesterError {
     },
     /// The log of another ingester does not fit into the memory that is available for it.
     #[error(
-        "the log of ingester {ingester} is too large to be loaded by another ingester: its recent profiles can be queried again once it has restarted or its log has been recovered"
+        "ingester {ingester} is unreachable, and its write-ahead log is too large to be loaded by another ingester: query again after that ingester has restarted or its log has been recovered"
     )]
     LogTooLarge {
         /// The ingester that wrote the log.
@@ -93,9 +95,9 @@ pub enum IngesterError {
         #[source]
         source: flamelake_object_storage::StorageError,
     },
-    /// The last step of a delete request, or a shutdown, could not delete a write-ahead log. The log still contains rows that were written
-    /// earlier.
-    #[error("write-ahead log {log} still holds older rows and cannot be deleted yet: try again later")]
+    /// A write-ahead log could not be deleted, because it still contains rows. Deleting the log is the last step of a delete request, and
+    /// of a final shutdown.
+    #[error("write-ahead log {log} cannot be deleted yet, because it still holds profiles: try again later")]
     LogNotDeleted {
         /// The name of the log, `<ingester>/<epoch>`. The epoch is the id of one log of that ingester.
         log: String,

@@ -27,8 +27,8 @@ const COMMIT_ATTEMPTS_MAX: u32 = 5;
 /// Flushes one tenant. Returns once all rows that it had in memory at the time of the call are in a committed block.
 pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
-    // Take the tracing spans before the rows to flush are selected. The rows of every push with such a span are then certainly part of this
-    // flush.
+    // Collect the tracing spans of pushes first, and select the rows to flush afterwards. This order guarantees that the flush includes the
+    // rows of every collected span.
     let traces = tenant.traces.take();
     let generations = tenant.close_generations();
     if generations.is_empty() {
@@ -69,9 +69,9 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // If the rows come from several write-ahead logs, another ingester may have recovered one of those logs. Its commit can be hidden
-        // behind an earlier commit that is missing from the bucket, so that only a listing finds it. Without the listing, the new block
-        // would partly duplicate the recovered rows, and a catalog repair could not use it.
+        // If the rows come from several write-ahead logs, another ingester may already have recovered one of those logs. Load the catalog
+        // by listing its files, to be sure to see that ingester's commit. A normal load stops at a missing commit, and would overlook later
+        // ones. The new block would then duplicate some recovered rows, and a catalog repair could not use it.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
             shared.catalog.load_with_listing(tenant).await
@@ -95,8 +95,8 @@ async fn commit_blocks(
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
-        // The commit advances each log's watermark (the last segment that is stored in blocks). State the old value as well as the new one,
-        // so that the commit is refused if another process has moved it meanwhile.
+        // For each write-ahead log, the catalog records the last segment that is stored in blocks. The commit advances that position. It
+        // also states the old position, so that it is refused if another process has advanced the position meanwhile.
         let covered = ranges.iter().map(|range| (range.log.clone(), (state.watermark(&range.log), range.to))).collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
@@ -111,15 +111,15 @@ async fn commit_blocks(
             // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
             // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {
-                warn!(%tenant, blocks = ids, outcome = ?other, "the catalog refused the commit of a flushed block; the block will be rebuilt")
+                warn!(%tenant, blocks = ids, outcome = ?other, "cannot add a newly written block to the tenant's catalog, because it conflicts with the catalog's current state; the block will be rebuilt")
             }
         }
     }
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Detects that the catalog has lost commits, and returns a description of the gap. Each generation (a batch of in-memory rows) begins at
-/// the log position where this ingester's last commit ended. If the catalog's blocks end before that position, that commit is missing.
+/// Checks whether the catalog has lost one of this ingester's commits, and if so returns a description of the gap. The rows to flush begin
+/// at the log position where the previous flush ended. If the catalog records an earlier position, the commit of that flush is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
     let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
@@ -163,8 +163,8 @@ async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[Finishe
             return Err(failed(error));
         }
         if let Err(error) = put(description).await {
-            // If the last put failed with an unknown outcome, the blocks may be complete, and a catalog repair may make them live at any
-            // time. So delete them only if they are certainly incomplete.
+            // Delete the uploaded files only if the set of blocks is certainly incomplete. If the very last upload reported an error, it
+            // may still have succeeded. A catalog repair could then add the blocks to the catalog at any time.
             if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
                 discard(shared, tenant, blocks).await;
             }

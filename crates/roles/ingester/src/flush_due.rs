@@ -17,8 +17,8 @@ use crate::head::TenantHead;
 use crate::shared::IngesterState;
 use crate::small_heads::{DeferralBudget, limit_to_current_day, may_hold_duplicates};
 
-/// Maximum number of tenants that one round flushes to free memory. The round may flush as many again for other reasons, such as age.
-/// Rounds must be short, so that thousands of due tenants cannot delay the reaction to low memory.
+/// Maximum number of tenants that one round flushes to free memory. The same limit applies separately to flushes for other reasons, such as
+/// age. This keeps rounds short, so that thousands of due tenants cannot delay the reaction to low memory.
 const ROUND_TENANTS_MAX: usize = 256;
 
 /// A tenant with rows that are not in a committed block.
@@ -67,7 +67,7 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
                 }
             }
             Err(error) => {
-                warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "flush failed; it will be retried");
+                warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "flush failed: cannot write the tenant's recent profiles into a block; this will be retried");
             }
         }
     }
@@ -94,8 +94,8 @@ fn backlogs(shared: &IngesterState, now: Duration) -> Vec<Backlog> {
     shared.head.tenants().into_iter().filter_map(backlog).collect()
 }
 
-/// Marks the tenants with few rows in memory, whose flush may be postponed. The memory for postponed rows is limited. If it is too small
-/// for all, the smallest tenants wait, because they save the most requests per byte.
+/// Sets `is_waiting` for the tenants that have so few rows in memory that their flush may be postponed. The memory for postponed rows is
+/// limited, so the smallest tenants are chosen first. Postponing them saves the most bucket requests per byte of memory.
 fn mark_waiting(shared: &IngesterState, backlogs: &mut [Backlog], now: Duration) {
     let Ok(journal) = shared.journal() else { return };
     let interval = limit_to_current_day(shared.small_flush_interval, shared.clock.unix_nanos());
@@ -121,11 +121,11 @@ fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantH
     backlogs.drain(..count).map(|backlog| backlog.head).collect()
 }
 
-/// Keeps only the tenants that are due for a flush: their rows are large enough, old enough, or in the oldest segments of a half-full log.
-/// The result is sorted with large tenants first, and then by age.
+/// Keeps only the tenants that are due for a flush. A tenant is due if its rows are large or old enough. It is also due if the write-ahead
+/// log is half full, and the oldest segments hold its rows. The result has the large tenants first, and is then sorted by age.
 fn retain_due(shared: &IngesterState, backlogs: &mut Vec<Backlog>) {
-    // Flushing to shorten the write-ahead log begins when the log is half full, and continues until it is a quarter full. It then runs less
-    // often and writes larger blocks.
+    // When the write-ahead log is half full, flush enough tenants to shrink it to a quarter of its limit. The gap between the two
+    // thresholds makes such flushes rarer, and their blocks larger.
     let journal = shared.half_full_log();
     let oldest_segments =
         journal.map(|journal| journal.segments_to_flush(shared.log_bytes_max / 4)).unwrap_or_default();

@@ -170,8 +170,8 @@ pub(crate) struct TenantState {
     pub(crate) cut: BTreeMap<String, u64>,
     /// Per log, the highest segment whose rows have been dropped from memory.
     pub(crate) dropped: BTreeMap<String, u64>,
-    /// The oldest catalog version that a query of this tenant may have been planned with. An older version may lack rows that this ingester
-    /// never had in memory, or no longer tracks.
+    /// The oldest catalog version that this ingester accepts in a query of this tenant. With an older version, the query could miss rows
+    /// that are neither in that version's blocks nor in this ingester's memory.
     pub(crate) first_version: u64,
     /// The catalog version after the last flush. Its blocks contain every flushed row, whether or not the row is still in memory.
     flushed_version: u64,
@@ -181,7 +181,8 @@ pub(crate) struct TenantState {
 #[derive(Debug)]
 struct LiveSymbols {
     symbols: Arc<PartitionSymbols>,
-    /// How often the service's symbol table has been replaced. Rows that use different tables go into different partitions of a block.
+    /// How many times the service's symbol table has been replaced by a new one. Rows that use different tables go into different
+    /// partitions of a block.
     rollovers: u32,
     used_at: Duration,
     /// If true, the next row of the service starts a new symbol table, so that this table is freed together with its rows.
@@ -197,8 +198,8 @@ pub(crate) struct RetainedGeneration {
 }
 
 impl TenantHead {
-    /// Adds this tenant's profiles from one log segment, which become visible atomically. Returns the size of the batch of rows (the
-    /// generation) that receives them, before and after.
+    /// Adds this tenant's profiles from one log segment. Queries see either all of them or none. Returns the bytes of the batch of rows
+    /// that receives them, as the range `size_before..size_after`.
     pub(crate) fn apply(
         &self,
         head: &Head,
@@ -213,8 +214,8 @@ impl TenantHead {
         let generation = open
             .entry(log.to_owned())
             .or_insert_with(|| Generation::new(log, cut.get(log).copied().unwrap_or_default()));
-        // Extend the range of log segments before adding the rows. If adding them panics, this batch still counts as non-empty, so its
-        // write-ahead log is not deleted.
+        // Record the log segment in the batch before adding its rows. If adding the rows panics, the batch still refers to the segment, so
+        // the write-ahead log is not deleted.
         generation.to = seq;
         generation.first_seq.get_or_insert(seq);
         generation.opened_at.get_or_insert(now);
@@ -269,8 +270,8 @@ impl TenantHead {
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // This ingester no longer tracks which rows of this log it has dropped, so it must refuse queries planned before the last
-            // flush.
+            // A query that was planned before the last flush may need rows of this log that are no longer in memory. The record that would
+            // reveal this has just been removed, so refuse all such queries from now on.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }

@@ -71,8 +71,8 @@ impl LogKeeper {
         Ok(Arc::new(journal))
     }
 
-    /// Replays write-ahead logs that appeared during the first replay. They can come from an earlier process with the same name that is
-    /// still running. The replay closes (seals) that process's log, which makes it open a new one.
+    /// Replays the write-ahead logs that appeared while this process was replaying its old logs at startup. An earlier process with the
+    /// same ingester name may still be running. Replaying its log closes that log, and the earlier process then opens a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
         let mut later = open_older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
@@ -113,7 +113,7 @@ impl LogKeeper {
                         return std::future::pending().await;
                     }
                 };
-                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log was closed (sealed) by another process or has failed; opening a new log");
+                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log has failed, or another process has permanently closed (sealed) it; opening a new log");
                 self.shared.log.set(LogState::Opening(error));
                 // When this returns, the rows of every log segment that is known to be durable are in memory.
                 journal.close().await;
@@ -127,8 +127,8 @@ impl LogKeeper {
         }
     }
 
-    /// Replays the end of a write-ahead log that another process has closed (sealed). That end can be a segment whose upload was still
-    /// unconfirmed at that moment, so its rows are not in memory yet.
+    /// Replays the end of this ingester's write-ahead log after another process has permanently closed the log. The last segment may have
+    /// been stored although its upload was not confirmed. Its rows are then not in memory yet.
     async fn replay_sealed_tail(&self, journal: &Journal) -> Result<(), IngesterError> {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
@@ -143,9 +143,9 @@ impl LogKeeper {
         Ok(())
     }
 
-    /// Handles a log segment whose write was never confirmed. If its rows turn out to be in blocks, this remembers its profile ids, so that
-    /// retries are recognised. The replay cannot do this reliably, because the ingester that recovered the log may already have deleted the
-    /// segment.
+    /// Handles a log segment whose write was not confirmed before another ingester closed the log. If that ingester has put the segment's
+    /// rows into blocks, this remembers their profile ids, so that retries are recognised. Replaying the log is not enough, because the
+    /// other ingester may already have deleted the segment.
     async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateConfirmedSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
@@ -160,8 +160,8 @@ impl LogKeeper {
             }
         }
         if !in_blocks && epoch.seal().await? == 0 {
-            // Neither the log nor the catalog shows whether the segment was stored. Wait until the pushes that would repeat it have timed
-            // out, so that they cannot count twice.
+            // Neither the log nor the catalog shows whether the segment was stored. The pushes in that segment are waiting to be retried on
+            // the next log, which could store them twice. So sleep until they have timed out.
             self.shared.clock.sleep(NEXT_LOG_WAIT).await;
         }
         Ok(())

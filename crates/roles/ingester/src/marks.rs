@@ -17,8 +17,8 @@ use crate::error::IngesterError;
 use crate::head::TenantHead;
 use crate::shared::IngesterState;
 
-/// Keeps a tenant's mark (the catalog entry that directs queries to this ingester) open while a push is in progress. Drop this guard only
-/// when the rows are in memory, or the write has failed.
+/// Keeps a tenant's mark open while a push is in progress. The mark is the catalog entry that directs queries to this ingester. Drop this
+/// guard only when the rows are in memory, or the write has failed.
 #[derive(Debug)]
 pub(crate) struct MarkGuard(Arc<TenantHead>);
 
@@ -28,16 +28,16 @@ impl Drop for MarkGuard {
     }
 }
 
-/// Makes sure that the tenant's catalog has a mark (an entry that directs queries to this ingester) for `log`. Returns a guard that keeps
-/// the mark open. Only the first push after an idle period needs a catalog commit.
+/// Makes sure that the tenant's catalog has a mark for `log`. A mark is an entry that directs queries to this ingester. Returns a guard
+/// that keeps the mark open. Only the first push after an idle period needs a catalog commit.
 pub(crate) async fn acquire(
     shared: &IngesterState,
     head: &Arc<TenantHead>,
     log: &str,
 ) -> Result<MarkGuard, IngesterError> {
     let now = shared.clock.monotonic();
-    // Count the push before checking the mark (the catalog entry that directs queries here). A concurrent `review` then does not close the
-    // mark during the push.
+    // Register this push before checking whether the catalog directs queries to this ingester. A concurrent `review` then does not remove
+    // that catalog entry during the push.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
@@ -47,13 +47,14 @@ pub(crate) async fn acquire(
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log_name() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
-        // Another push may have opened the mark (the catalog entry that directs queries here) while this one waited for the lock.
+        // Check again. While this push waited for the lock, another push may have added the catalog entry that directs queries to this
+        // ingester.
         if !is_open() {
-            // A commit that reports a failure may still have stored the mark (the catalog entry that directs queries here). Schedule the
-            // next `review` first, so that the mark is eventually closed in any case.
+            // The commit below adds the catalog entry that directs queries to this ingester. It may take effect even if it reports a
+            // failure. So schedule the next `review` first, which removes the entry when it is no longer needed.
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
-            // Always create a new mark (the catalog entry that directs queries here) instead of reusing one. A commit that closes an
-            // existing mark may still be in flight.
+            // Always create a new catalog entry to direct queries to this ingester. An existing entry must not be reused, because a commit
+            // that removes it may still be in flight.
             let mark = shared.catalog.new_open_log_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
@@ -65,8 +66,8 @@ pub(crate) async fn acquire(
     Ok(hold)
 }
 
-/// Opens the missing marks (the catalog entries that direct queries to this ingester), and closes those that are no longer needed.
-/// `open_log` returns the log to which pushes are written, or `None` if the ingester accepts no more pushes.
+/// Opens the tenant's missing marks, and closes those that are no longer needed. A mark is a catalog entry that directs queries to this
+/// ingester. `open_log` returns the write-ahead log to which pushes are written, or `None` if the ingester accepts no more pushes.
 pub(crate) async fn review(
     shared: &IngesterState,
     head: &TenantHead,
@@ -75,8 +76,8 @@ pub(crate) async fn review(
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_checking_existence(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Read the name of the open log only now. While this task holds the lock `turn`, no push can add a catalog entry (a mark) for a newer
-    // log.
+    // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then add a catalog entry for a newer
+    // log, which the code below would mistake for an obsolete entry.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -89,8 +90,8 @@ pub(crate) async fn review(
     Ok(())
 }
 
-/// Opens marks (the catalog entries that direct queries to this ingester) for replayed rows whose log has no mark. That happens if an
-/// earlier release wrote the rows, or if the catalog was lost.
+/// Opens a mark for each replayed write-ahead log that has unflushed rows but no mark. A mark is a catalog entry that directs queries to
+/// this ingester. It is missing if an earlier release wrote the rows, or if the catalog was lost.
 pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     let logs = head.uncovered_logs();
     if logs.is_empty() {
@@ -103,8 +104,8 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     Ok(())
 }
 
-/// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or the catalog newly directs queries to
-/// another ingester. Both ingesters may then hold a copy of a retried push.
+/// Sets `moved_at` to the current time if the tenant's pushes may have moved between ingesters. Both ingesters may then hold a copy of a
+/// retried push. A move is assumed if `has_moved` is true, or if the catalog has a new entry that directs queries to another ingester.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
     let other_marks: BTreeSet<OpenLogMark> = other_marks.cloned().collect();
@@ -115,8 +116,8 @@ fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, ow
     own.other_marks = other_marks;
 }
 
-/// Whether another ingester wrote a block within `ingester.dedup-window`. This reveals an ingester that has just left the cluster, and to
-/// which the catalog no longer directs queries.
+/// Whether another ingester wrote one of the tenant's blocks within the last `ingester.dedup-window`. This shows that the tenant's pushes
+/// recently went to that ingester, even if it has left the cluster since.
 fn has_recent_rows_of_others(shared: &IngesterState, state: &CatalogState, own_log: &str) -> bool {
     let since =
         Duration::from_nanos(shared.clock.unix_nanos().unsigned_abs()).saturating_sub(shared.config.dedup_window);
@@ -131,8 +132,10 @@ fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
 
-/// Returns the logs that need a mark (a catalog entry that directs queries to this ingester). These logs have rows that are not in blocks,
-/// or may soon get some. Also forgets the current mark if it is lost or will be closed, so that the next push opens a new one.
+/// Returns the write-ahead logs that have unflushed rows of the tenant, or may soon get some. Each of them needs a mark, which is a catalog
+/// entry that directs queries to this ingester.
+///
+/// Also forgets the current mark if the catalog has lost it, or if it is about to be closed. The next push then opens a new one.
 fn needed_logs(
     shared: &IngesterState,
     head: &TenantHead,
@@ -140,8 +143,8 @@ fn needed_logs(
     open_log: Option<String>,
 ) -> BTreeSet<String> {
     let now = shared.clock.monotonic();
-    // While this lock is held, no push can be overlooked. Either its rows are already in memory, or it is counted in `pushes`, or it has
-    // not yet checked the current catalog mark.
+    // Holding this lock ensures that no concurrent push is overlooked. A finished push has its rows in memory, and a running push is
+    // counted in `pushes`. A later push will see the result of this check, and adds its own catalog entry if necessary.
     let mut own = head.mark.state.lock();
     let mut needed = head.uncovered_logs();
     let is_in_use = own.pushes > 0 || own.pushed_at.is_some_and(|at| now < at + shared.config.flush_interval);
@@ -150,7 +153,7 @@ fn needed_logs(
     needed
 }
 
-/// Creates a mark (the catalog entry that directs queries to an ingester) for each of the `logs` that has no mark in the catalog.
+/// Creates a mark for each of the `logs` that has none in the catalog. A mark is a catalog entry that directs queries to an ingester.
 fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenLogMark> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_open_log_mark(log)).collect()
@@ -166,8 +169,8 @@ async fn commit(
         return Ok(());
     }
     let tenant = &head.tenant;
-    // A commit that only changes marks (the catalog entries that direct queries to ingesters) cannot conflict with other commits. So every
-    // outcome means success.
+    // This commit changes only the catalog entries that direct queries to ingesters. Such a commit cannot conflict with other commits, so
+    // every `CommitOutcome` means success.
     let outcome = shared.catalog.commit(tenant, Commit::for_open_log_marks(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");

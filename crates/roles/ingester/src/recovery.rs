@@ -42,8 +42,8 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
                     tenant.forget_log(&shared.head.memory, &log);
                 }
             }
-            // The log is not fully deleted yet: in a bucket, its tombstone (the marker that stops its writer from appending) is kept for
-            // `log.tombstone-keep`.
+            // The log's rows are deleted, but one object remains in the bucket for `log.tombstone-keep`. That object, the tombstone, stops
+            // the log's former writer from appending.
             Ok(false) => {}
             Err(error) => {
                 warn!(
@@ -61,9 +61,11 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
 /// The owner of the logs that are replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogOwner {
-    /// This ingester. It restores the profile ids from its recent blocks, so that it recognises retries.
+    /// The logs belong to this ingester. The recovery also reads the profile ids in its recent blocks, so that retried pushes are
+    /// recognised.
     Own,
-    /// Another ingester, which is dead. It receives no more pushes, so the profile ids in its blocks are not needed.
+    /// The logs belong to another ingester, which is dead. It receives no retried pushes, so the recovery need not read the profile ids in
+    /// its blocks.
     Peer,
 }
 
@@ -126,8 +128,8 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
                 );
                 shared.record_damage(&log);
             }
-            // Missing log segments are harmless if their rows are in blocks. Segments are deleted in ascending order, so all earlier
-            // segments are then in blocks too.
+            // A gap in the log is harmless if the rows of the missing segments are in blocks. Segments are deleted in ascending order, so
+            // the segments before the gap are in blocks too.
             Err(JournalError::Missing { from, to, .. }) if applied == 0 && is_covered(shared, &log, to).await? => {
                 info!(
                     log,
@@ -140,7 +142,7 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
                 warn!(
                     log,
                     error = &error as &dyn std::error::Error,
-                    "the log is damaged: segments are missing and their rows are not in any block"
+                    "the write-ahead log is damaged: segments are missing and their rows are not in any block"
                 );
                 shared.record_damage(&log);
             }
@@ -165,17 +167,17 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
 async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64) -> Result<(), IngesterError> {
     // Segment 1 never contains rows.
     if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
-        warn!(log, first, "the log is damaged: its earliest segments are missing, and their rows are not in any block");
+        warn!(log, first, "the write-ahead log is damaged: its earliest segments are missing, and their rows are not in any block");
         shared.record_damage(log);
     }
     Ok(())
 }
 
-/// Repairs catalogs that have lost the commit of a block whose log segments were already deleted. Returns whether the rows of segment `seq`
-/// are in listed blocks afterwards.
+/// Repairs the catalogs that have lost the commit of a block, when the log segments of that block are already deleted. Returns whether the
+/// catalogs' blocks contain the rows of segment `seq` afterwards.
 ///
-/// The regular check of the catalog does not repair this case. While the log still has later rows of such a block, that check assumes that
-/// the block's flush was interrupted and will be repeated.
+/// The regular check of the catalog does not repair this case if the log still has some later rows of the block. That check then assumes
+/// that the flush was merely interrupted and will be repeated.
 async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
@@ -189,8 +191,8 @@ async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Re
     is_covered(shared, log, seq).await
 }
 
-/// Whether the rows of log segment `seq` are in blocks. This is assumed if any tenant's catalog has this log in blocks up to at least
-/// `seq`.
+/// Whether the rows of log segment `seq` are stored in blocks. Each tenant's catalog records the last segment of this log that its blocks
+/// contain. The result is true if any catalog records `seq` or a later segment.
 pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     if shared.known_covered_segment(log) >= seq {
         return Ok(true);
@@ -290,8 +292,8 @@ impl ReplayFlusher {
         let flushed = flush_all(shared).await;
         shared.drop_retained();
         match flushed {
-            // The flush failed. These rows were all in memory before the crash, so they roughly fit. Continue up to a quarter above the
-            // limit, because a full disk must not prevent the replay.
+            // The flush failed, for example because the disk is full. Continue the replay as long as memory use is at most 25 % above the
+            // limit. The rows should roughly fit, because they were all in memory before the crash.
             Err(error) if memory.used_bytes() <= memory.max() / 4 * 5 => {
                 warn!(
                     error = &error as &dyn std::error::Error,
@@ -305,16 +307,17 @@ impl ReplayFlusher {
     }
 }
 
-/// Lists this ingester's write-ahead logs in the bucket, even if it now writes to a disk. The catalogs must keep recording how much of
-/// these logs is in blocks. Otherwise their rows would be replayed a second time if the operator switched `log.url` back.
+/// Lists this ingester's write-ahead logs in the bucket, even if the ingester now writes its log to a disk. As long as such a log exists,
+/// the catalogs must record how much of it is in blocks. Otherwise its rows would be stored twice if the operator switched `log.url` back
+/// to the bucket.
 async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<Vec<String>, IngesterError> {
     let epochs = shared.bucket.list_folders(&format!("log/{ingester}/")).await.map_err(JournalError::from)?;
     Ok(epochs.into_iter().map(|epoch| format!("{ingester}/{epoch}")).collect())
 }
 
-/// Reads every tenant's catalog, and restores the profile ids of recent blocks, so that retries are recognised. Also removes the catalogs'
-/// records (watermarks) of write-ahead logs that have been deleted.
+/// Reads every tenant's catalog, and restores the profile ids of recent blocks, so that retried pushes are recognised.
 ///
+/// A catalog records for each write-ahead log how much of it is in blocks. This function also removes these records for deleted logs.
 /// `existing_logs` has the names of the logs that still exist.
 async fn restore_tenants(
     shared: &Arc<IngesterState>,
@@ -345,15 +348,15 @@ async fn drop_watermarks(
     if candidates.is_empty() {
         return Ok(());
     }
-    // Only a listing made after the catalogs were read proves that a log is deleted. Another process with this name may have opened one
-    // meanwhile.
+    // List the logs again, now that the catalogs have been read. Another process with the same ingester name may have opened a log since
+    // the first listing. That new log must not be mistaken for a deleted one.
     let existing = &logs_in_bucket(shared, ingester).await?;
     let drop_gone = |(tenant, mut logs): (TenantId, Vec<String>)| async move {
         logs.retain(|log| !existing.contains(log));
         if !logs.is_empty()
             && let Err(error) = shared.catalog.commit(&tenant, Commit { drop_logs: logs, ..Commit::default() }).await
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the entries (watermarks) of deleted write-ahead logs from the catalog; they will be removed later");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the names of deleted write-ahead logs from the tenant's catalog; they will be removed later");
         }
     };
     futures::stream::iter(candidates).for_each_concurrent(CONCURRENT_TENANTS, drop_gone).await;
@@ -376,7 +379,7 @@ async fn restore_tenant(
         Ok(None) => {}
         // A server must be able to start on a full disk. The compactor's cleanup adds the blocks to the catalog when there is room.
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot add uncommitted blocks to the catalog because the storage is full; the compactor will add them when space is freed");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "some stored blocks are missing from the tenant's catalog and cannot be added, because the storage is full; the compactor will add them when space is freed");
         }
         Err(error) => return Err(error),
     }
@@ -389,8 +392,8 @@ async fn restore_tenant(
     Ok(state.covered.keys().filter(|log| is_gone(log)).cloned().collect())
 }
 
-/// If the tenant's catalog has marks (entries that direct queries) for `ingester`, schedules a check whether they are still needed. They
-/// may be left over from rows that are in blocks by now.
+/// Schedules a check of the marks that `ingester` has in the tenant's catalog, if there are any. A mark is an entry that directs queries to
+/// an ingester. It may no longer be needed, because the rows may be in blocks by now.
 fn note_marks(
     shared: &IngesterState,
     ingester: &str,
@@ -400,8 +403,8 @@ fn note_marks(
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
     for log in theirs.filter_map(OpenLogMark::log_name) {
-        // A starting ingester may treat these logs as its own. It lists its logs again after this step, so each is deleted or replayed
-        // before its catalog entry (mark) can be closed.
+        // A starting ingester takes responsibility for the logs that the catalog lists under its name. This allows it to remove their
+        // catalog entries later. That is safe, because it lists its logs again after this step, and replays every log that still exists.
         if owner == LogOwner::Own && shared.needs_marks {
             shared.claim_log(log);
         }
@@ -411,10 +414,11 @@ fn note_marks(
     Ok(())
 }
 
-/// Repairs the catalog if it does not list some stored blocks that hold rows of this ingester's logs. Returns the new state in that case.
+/// Repairs the catalog if some stored blocks with rows of this ingester's logs are missing from it. Returns the new catalog state in that
+/// case.
 ///
-/// A replay begins after the last log segment that the catalog has in blocks. If a commit was lost, some later segments are already
-/// deleted. The next block would then claim to contain their rows, although it does not.
+/// Such a block's commit may have been lost after its log segments were deleted. A replay could then not read those rows. Without the
+/// repair, the next flush would record the segments as stored, although no listed block contains them.
 async fn adopt_unlisted_blocks(
     shared: &Arc<IngesterState>,
     ingester: &str,
@@ -427,9 +431,10 @@ async fn adopt_unlisted_blocks(
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };
-    // A log is deleted only after its rows are in committed blocks. So if the catalog lacks a block whose log is gone, a commit was lost. A
-    // crash during a flush also leaves a block outside the catalog, but its log remains. Reload the catalog, because another ingester that
-    // recovers the same log may have committed the block meanwhile.
+    // Find out why the block is missing from the catalog. After a crash during a flush, its log segments still exist. If they are gone, the
+    // block was committed and the commit was lost, because segments are deleted only after a commit.
+    //
+    // Reload the catalog to be sure. Another ingester that recovers the same log may have committed the block just now.
     let is_lost = are_segments_deleted(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
     let repaired = match is_lost {
         true => {

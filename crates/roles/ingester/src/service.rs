@@ -116,11 +116,11 @@ impl Ingester {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
-    /// Recovers the logs of every ingester name other than `own`. Use it only on a server without a cluster. There, such logs were written
-    /// by the same server under an earlier `ring.instance-id`.
+    /// Recovers the write-ahead logs of all ingester ids other than `own_ingester_id`. Use it only on a server without a cluster. There,
+    /// such logs were written by the same server under an earlier `ring.instance-id`.
     #[boxed]
-    pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
-        for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own) {
+    pub async fn take_over_other_logs(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
+        for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_dead_ingester(name).await?;
                 info!(
@@ -214,7 +214,7 @@ impl IngesterAdminApi for Ingester {
         let mut heads = self.shared.head.tenants();
         heads.retain(|head| tenant.as_ref().is_none_or(|wanted| *wanted == head.tenant));
         for (head, mut outcome) in flush_many(&self.shared, heads).await {
-            // After the flush of a single tenant, update its marks (the catalog entries that direct queries to this ingester). A stopping
+            // After the flush of a single tenant, update the entries in its catalog that direct queries to this ingester. A stopping
             // ingester skips this, because it acknowledges no more pushes.
             if outcome.is_ok() && tenant.is_some() && self.shared.needs_marks && !self.shared.stopping.is_cancelled() {
                 outcome = keep_marks::review_now(&self.shared, &head).await;
@@ -297,8 +297,8 @@ async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
 /// Deletes the log segments and old logs whose rows are all in committed blocks. Returns the names of old logs that still contain rows.
 async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
     let _one_at_a_time = shared.cleaning.lock().await;
-    // Read how far each log has been loaded into memory before checking which rows the tenants still need. A segment that is loaded in
-    // between is then beyond these positions, so it is not deleted.
+    // The order of the next two reads matters. First read how far each log has been loaded into memory, and then which segments the tenants
+    // still need. Only segments up to the first reading are deleted, so a segment that arrives in between is safe.
     let epochs = shared.apply.epochs();
     let tenants = shared.head.tenants();
     if let Ok(journal) = shared.journal() {

@@ -32,8 +32,8 @@ use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
-/// The cache of query results gets `1 / RESULTS_SHARE` of `ingester.head-bytes-max`. It holds call tries (trees of call paths without
-/// values), which need about a fifth of the memory of the symbols that they are built from.
+/// `ingester.head-bytes-max` is divided by this number to get the size of the cache of query results, so 4 means a quarter. The cache holds
+/// trees of call paths. These need about a fifth of the memory of the symbols from which they are built.
 const RESULTS_SHARE: u64 = 4;
 
 /// The shared state of one ingester. A separate instance holds the rows of a peer while its log is recovered or queried.
@@ -53,7 +53,8 @@ pub(crate) struct IngesterState {
     pub(crate) flush_requested: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
     pub(crate) log: OpenLog,
-    /// The background tasks that flush, delete covered logs, and keep a log open.
+    /// The background tasks. They flush rows into blocks, delete the write-ahead logs that are no longer needed, and keep a log open for
+    /// pushes.
     pub(crate) tasks: BackgroundTasks,
     /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
     /// blocks or in this ingester's memory.
@@ -72,8 +73,8 @@ pub(crate) struct IngesterState {
     /// Whether a push must open a mark in the tenant's catalog before it is written. A mark tells queriers that this ingester's log may
     /// hold rows of the tenant.
     pub(crate) needs_marks: bool,
-    /// The write-ahead logs whose rows are all either in blocks or in this ingester's memory. These are the logs that this process has
-    /// written or replayed, and deleted logs.
+    /// The write-ahead logs that this process has written or replayed, or knows to be deleted. Every row of these logs is either in a block
+    /// or in this ingester's memory.
     claimed_logs: Mutex<BTreeSet<String>>,
     pub(crate) apply: Arc<HeadApplier>,
     pub(crate) decoded_budget: DecodedBudget,
@@ -130,11 +131,11 @@ impl IngesterState {
         }
     }
 
-    /// The key by which a retry of a profile is recognised.
+    /// Returns the key by which a retried push of a profile is recognised.
     ///
-    /// The key changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. For that, it
-    /// includes the number of removals that this process has seen. The stored number that distinguishes tenants of the same name cannot be
-    /// used, because it is not known yet when logs are replayed.
+    /// After a tenant is erased, a new tenant with the same name must be able to push the same profile again. So the key includes how often
+    /// this process has seen the tenant erased. The stored number that distinguishes such tenants cannot be used instead, because it is
+    /// still unknown while logs are replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.tenant_erasure_count(tenant), service_name, id)
     }
@@ -170,16 +171,20 @@ impl IngesterState {
         self.old_logs.lock().retain(|epoch| epoch.log_name() != log);
     }
 
-    /// Records that this process is responsible for a write-ahead log. No other process may add rows to the log. Its rows that are not in
-    /// blocks must be in memory here before the ingester checks which marks it can close. A mark is a catalog entry that tells queriers
-    /// that a log may hold rows of a tenant.
+    /// Records that this process is responsible for a write-ahead log, which allows it to close the log's marks. A mark is a catalog entry
+    /// that tells queriers that a log may hold rows of a tenant.
+    ///
+    /// The caller must ensure two things. No other process may add rows to the log. The log's unflushed rows must be in this ingester's
+    /// memory before the marks are next checked.
     pub(crate) fn claim_log(&self, log: &str) {
         self.claimed_logs.lock().insert(log.to_owned());
     }
 
-    /// Whether this process may close the marks of a log: the catalog entries which tell queriers that the log may hold rows of a tenant.
-    /// It may if it can verify that all of a tenant's rows in the log are in blocks. The marks of a damaged log stay open, so that the
-    /// queries of its tenants keep getting the warning about the damage.
+    /// Whether this process may close the marks of a write-ahead log. A mark is a catalog entry that tells queriers that the log may hold
+    /// rows of a tenant.
+    ///
+    /// This process must be responsible for the log, so that it knows which rows are not yet in blocks. The log must also be undamaged. The
+    /// marks of a damaged log stay open, so that queries keep getting the warning about the damage.
     pub(crate) fn may_close_marks_of(&self, log: &str) -> bool {
         self.claimed_logs.lock().contains(log) && !self.damaged_logs.lock().contains(log)
     }

@@ -54,7 +54,7 @@ struct SideHead {
 
 #[derive(Debug, Default)]
 struct ReadProgress {
-    /// The number of the last pass that reached the end of the log.
+    /// Each attempt to read the log's new segments is a numbered pass. This is the number of the last pass that reached the end of the log.
     last_complete_pass: u64,
     /// For each write-ahead log, the last segment that has been loaded into memory.
     read: BTreeMap<String, u64>,
@@ -135,18 +135,20 @@ impl SideHeads {
         query::answer(own, &side.shared.head, request).await
     }
 
-    /// Loads into `side` all rows that the write-ahead logs of the ingester `missing` held at the time of the call.
+    /// Loads the current rows from the write-ahead logs of the unreachable ingester `missing` into the in-memory copy `side`.
     ///
-    /// Returns `false` if `side` has rows of a log that has been deleted since. The catalog may no longer record that those rows are in
-    /// blocks, so they would be counted twice.
+    /// Returns `false` if `side` must be discarded, because it has rows of a log that has been deleted since. The catalog may no longer
+    /// record that those rows are in blocks, so a query would count them twice.
     async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
-        // Read the counter before waiting for the lock, to recognise a pass that begins while this call waits.
+        // Note how many reads of the log have started so far, before waiting for the lock. If another query starts a read while this call
+        // waits, this call can use its result.
         let passes_started = side.passes_started.load(Ordering::Acquire);
         let mut progress = side.progress.lock().await;
         if progress.is_too_large {
             return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });
         }
-        // Another pass started after this call and has reached the end of the log.
+        // Another query began to read the log after this call started, and has reached the end. So all rows that this call needs are
+        // already loaded.
         if progress.last_complete_pass > passes_started {
             return Ok(true);
         }
@@ -209,8 +211,8 @@ impl SideHeads {
 /// (the last segment of each log that is in blocks) of the query and of the current catalog.
 async fn check_watermarks(own: &IngesterState, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
     let tenant: &TenantId = &request.tenant;
-    // List the catalog's objects to load it. A normal load reads one version after the other, and would stop at a lost version. It would
-    // then miss later blocks, whose log segments are already deleted.
+    // Load the catalog by listing its files. A normal load reads one version after the other, and stops if a version is lost. It would then
+    // miss later blocks, whose log segments are already deleted.
     let state = own.catalog.load_with_listing(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {

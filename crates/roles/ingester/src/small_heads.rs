@@ -20,16 +20,18 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
 /// Maximum number of log segments that may be kept because a tenant's flush is postponed. At four segments a second, this is about two
 /// hours.
 const SEGMENTS_MAX: u64 = 30_000;
-/// Postponed flushes may keep at most `1 / LOG_SHARE` of `log.bytes-max` from being deleted.
+/// The write-ahead log cannot be deleted while it holds rows whose flush is postponed. `log.bytes-max` is divided by this number to limit
+/// how much of the log is kept for that reason.
 const LOG_SHARE: u64 = 8;
-/// All rows whose flush is postponed may use `1 / MEMORY_SHARE` of `ingester.head-bytes-max`. That is half of what another ingester can
-/// load when it answers queries for this ingester (`side_heads.rs`).
+/// `ingester.head-bytes-max` is divided by this number to limit the memory of all rows whose flush is postponed. The result is an eighth.
+/// Another ingester can load twice as much when it answers queries in place of this one (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long after midnight in UTC the last profiles of a day have usually arrived.
 const DAY_ENDS_AFTER: Duration = Duration::from_secs(5 * 60);
-/// For this time after a tenant's pushes have moved between ingesters, a push may be a retry of one that the other ingester has stored.
+/// How long duplicates are expected after a tenant's pushes have moved from one ingester to another. During this time, a push may be a
+/// retry of one that the previous ingester has already stored.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10 * 60);
 
 /// Shortens `interval`, the time for which the flush of a tenant with few rows is postponed, so that it ends shortly after midnight UTC.

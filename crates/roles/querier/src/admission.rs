@@ -23,7 +23,7 @@ pub(crate) struct Admission {
     permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
     waiting_max: usize,
-    /// The free slots of tenants that have their own concurrency limit. Idle entries are removed when the map grows.
+    /// The semaphores of the tenants that have their own limit on concurrent queries. Unused semaphores are removed when the map grows.
     own: Mutex<HashMap<Key, TenantSlots>>,
 }
 

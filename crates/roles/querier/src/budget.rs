@@ -8,15 +8,16 @@ use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budge
 
 use crate::merge::run_blocking;
 
-/// The bytes per node that are needed to truncate a call tree. They hold the node's total value, a copy of it for finding the smallest
-/// total to keep, and the node's index in the output.
+/// The bytes of memory per node that are needed to truncate a call tree. They hold the node's total value and its index in the output. They
+/// also hold a second copy of the total, for finding the smallest total that is kept.
 const CUT_NODE_BYTES: usize = 20;
 /// The bytes per drawn node of a flame graph: its view, its bar, its name, and their JSON.
 const DRAWN_NODE_BYTES: usize = 320;
-/// The drawn nodes are counted exactly only in trees with at least this many nodes. For smaller trees, the estimate `max_nodes` is close
-/// enough.
+/// To reserve memory for a flame graph, the nodes that will be drawn are counted if the tree has at least this many nodes. For smaller
+/// trees, the request's `max_nodes` is a good enough estimate.
 const COUNTED_NODES_MIN: usize = 50_000;
-/// The bytes that a response needs per byte of the encoded profile: the decoded message with its 64-bit ids, and that message as JSON.
+/// How many bytes of memory a response needs for each byte of its encoded pprof profile. This covers the decoded message with its 64-bit
+/// ids, and the same message as JSON.
 const PROFILE_SENT_FACTOR: usize = 10;
 
 /// Runs a query within the memory budget. `attempt` is called again if the query had to release its memory for other queries.
@@ -28,13 +29,14 @@ pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
         .map_err(|error| StatusError::resource_exhausted(error.to_string()))?
 }
 
-/// A tree, together with the memory charge for drawing it.
+/// A call tree, together with the memory that is reserved for turning it into a flame graph.
 pub(crate) struct ChargedTree {
     tree: Tree,
     _charge: MemoryReservation,
 }
 
-/// The field is private, because a `move` closure that used it directly would capture only the tree, and release the charge too early.
+/// Gives access to the tree. The field `tree` is private, because a `move` closure that used it directly would capture only that field. The
+/// memory reservation would then be released too early.
 impl std::ops::Deref for ChargedTree {
     type Target = Tree;
 
@@ -58,12 +60,13 @@ impl ChargedTree {
     }
 }
 
-/// Charges the memory of a flame graph with this many nodes, until its response has been sent.
+/// Reserves the memory for a flame graph with `nodes` nodes. The reservation lasts until the response has been sent.
 pub(crate) async fn charge_drawing(nodes: usize) {
     hold_until_sent(MemoryReservation::reserve(nodes * DRAWN_NODE_BYTES).await);
 }
 
-/// Like [`charge_drawing`], on a thread that cannot wait. If the memory is granted, the caller must [`hold_until_sent`] the charge.
+/// Like [`charge_drawing`], but does not wait. Returns whether the memory was added to the reservation `charge`. If so, the caller must
+/// pass the reservation to [`hold_until_sent`].
 pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -> bool {
     charge.try_add(nodes * DRAWN_NODE_BYTES)
 }
@@ -73,7 +76,7 @@ pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> MemoryReservation {
     MemoryReservation::reserve(encoded.len() * (1 + PPROF_MERGE_MEMORY_FACTOR)).await
 }
 
-/// Charges the memory of the response that is built from an encoded profile.
+/// Reserves the memory for building a response from an encoded pprof profile. The reservation lasts until the response has been sent.
 pub(crate) async fn charge_profile_response(encoded: &[u8]) {
     hold_until_sent(MemoryReservation::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }

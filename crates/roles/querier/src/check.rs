@@ -87,8 +87,8 @@ pub(crate) struct CheckedSeries {
     pub(crate) average: bool,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
-    /// The milliseconds to add to the time of each point. It is 1 if the range has hourly sums, because the points are then read 1 ms
-    /// early, and otherwise 0. See [`HourlySums::align`].
+    /// The milliseconds to add to the timestamp of each returned point. It is normally 0. If the range contains hourly sums, the query
+    /// reads its points 1 ms early, and a shift of 1 corrects that. See [`HourlySums::align`].
     pub(crate) shift_ms: i64,
 }
 
@@ -213,7 +213,7 @@ fn exemplar_kind(number: i32) -> Result<ExemplarKind, StatusError> {
         0 | 1 => Ok(ExemplarKind::None),
         2 => Ok(ExemplarKind::Individual),
         3 => Err(StatusError::unimplemented("span exemplars are not implemented for series: use individual exemplars")),
-        other => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}"))),
+        other => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}: set exemplar_type to none or individual"))),
     }
 }
 

@@ -32,8 +32,8 @@ use crate::service::Caller;
 
 /// The estimated memory, in bytes, of one row of the result, including its JSON.
 const ROW_BYTES: usize = 1024;
-/// The baseline and the candidate are named after their label values. A value with fewer characters than this is shown with its label, as
-/// in `version=2`.
+/// The baseline and the candidate of a comparison are named after the label values that distinguish them. A value with fewer characters
+/// than this is shown together with its label name, as in `version=2`.
 const NAME_CHARS_MIN: usize = 3;
 
 impl Querier {
@@ -119,8 +119,8 @@ impl Querier {
         {
             table.set_application_functions(own_code);
         }
-        // When two versions are compared, the baseline's earlier profiles show how much its cost varies with load alone. They are not
-        // needed if the caller states that both versions had the same load.
+        // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, these show how much the
+        // cost varies with load alone. They are not needed if the caller states that both versions had the same load.
         let is_release =
             cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
@@ -189,7 +189,7 @@ fn common_unit(before: &SideReader<'_>, after: &SideReader<'_>) -> Result<String
     };
     match (describe(before), describe(after)) {
         (Some(before), Some(after)) if before != after => Err(StatusError::invalid_argument(format!(
-            "the baseline is {before}, but the candidate is {after}: choose the same profile type for both"
+            "the two sets of profiles cannot be compared, because the baseline measures {before}, but the candidate measures {after}: choose the same profile type for both"
         ))),
         (Some(_), None) => Ok(before.unit.clone()),
         _ => Ok(after.unit.clone()),

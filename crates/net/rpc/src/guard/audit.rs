@@ -15,7 +15,7 @@ use crate::measure::outcome;
 /// Logged paths are truncated, because a path can be as long as the limit for all headers of the request.
 const PATH_CHARS_MAX: usize = 200;
 
-/// A request that attempts to change something.
+/// The details of one request for the audit log, such as a request that deletes data or changes settings.
 #[derive(Debug)]
 pub(super) struct Change {
     token: String,

@@ -122,7 +122,8 @@ impl std::fmt::Debug for Pem {
     }
 }
 
-/// A value built from PEM files, kept with the content of these files to detect changes.
+/// A value that is built from PEM files, such as a TLS configuration. The content of the files is kept too, so that a reload can detect
+/// changes.
 #[derive(Debug)]
 pub(super) struct Reloadable<T> {
     sources: Mutex<Vec<Pem>>,

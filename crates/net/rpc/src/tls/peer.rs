@@ -62,7 +62,7 @@ impl PeerTls {
         let files = self.current.files();
         let (authorities, own) = files.split_at(usize::from(self.files.authorities.is_some()));
         let used = authorities.iter().map(|file| (CertificateKind::Authorities, file));
-        // `own` holds the certificate and then the key, which has no validity period.
+        // `own` holds this process's certificate file and then its key file. Use only the first, because a key has no validity period.
         let used = used.chain(own.first().map(|file| (CertificateKind::Own, file)));
         used.filter_map(|(used_as, file)| Some((used_as, CertificateValidity::from_pem(file, used_as).ok()??)))
             .collect()

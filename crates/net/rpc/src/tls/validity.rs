@@ -10,19 +10,19 @@ use super::files::{Pem, TlsError};
 /// The purpose of a certificate file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CertificateKind {
-    /// The certificate chain that this process presents when it accepts or opens a connection. The file expires when its first certificate
-    /// expires.
+    /// The certificate chain that this process presents when it accepts or opens a connection. The validity period of the file is that of
+    /// the first certificate in the chain.
     Own,
-    /// The trusted CA certificates. The file expires when its last certificate expires.
+    /// The trusted CA certificates. The file counts as valid until all certificates in it have expired.
     Authorities,
 }
 
 /// The validity period of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CertificateValidity {
-    /// The start, in Unix seconds.
+    /// When the certificate becomes valid, in Unix seconds.
     pub from: i64,
-    /// The expiry, in Unix seconds.
+    /// When the certificate expires, in Unix seconds.
     pub until: i64,
 }
 

@@ -32,15 +32,15 @@ pub struct BlockRewrite<'a> {
 }
 
 impl<'a> BlockRewrite<'a> {
-    /// Rewrites the block without the rows that match a delete, and records the removed rows in the delete's folder for its receipt (the
-    /// final report of the delete). Returns `None` if no row is left.
+    /// Rewrites the block without the rows that match a delete request. Returns the new block, or `None` if no row is left. It also stores
+    /// how many rows were removed, for the final report of the request.
     pub fn apply_delete(
         self,
-        delete: Ulid,
+        delete_id: Ulid,
         predicate: &'a DeletePredicate,
     ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, DeleteError>> {
         Box::pin(async move {
-            let folder = DeleteFolder::new(self.bucket, self.tenant, delete);
+            let folder = DeleteFolder::new(self.bucket, self.tenant, delete_id);
             let (rest, removed) = self.remove_matches(&folder, predicate).await?;
             folder.put_removed(&removed).await?;
             Ok(rest)

@@ -22,8 +22,8 @@ impl Compactor {
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
-        // Rebuild the catalog first. If it lacked some stored blocks, the fence (the log positions up to which the delete applies) would
-        // miss their rows.
+        // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
+        // so it would otherwise miss the rows of those blocks.
         let (_, state) = self.deps.catalog.rebuild(tenant).await?;
         folder.put_or_get(&DeleteCutoff::new(self.now_ms(), state.version, state.last_flushed_segments())).await
     }

@@ -78,11 +78,11 @@ async fn show(
 ) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
     let id = Ulid::from_string(&id).map_err(|_| {
-        StatusError::invalid_argument("invalid delete id: GET /api/v1/delete lists the existing deletes")
+        StatusError::invalid_argument("the id of the delete request is invalid: GET /api/v1/delete lists the existing requests with their ids")
     })?;
     match deletes.compactor.delete_status(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
-        None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete with id {id} exists"))),
+        None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete request with the id {id} exists"))),
     }
 }
 
@@ -90,7 +90,7 @@ async fn show(
 pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
     let DeleteBody { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(
-            "{error}: send {{\"selector\": \"{{service_name=\\\"a\\\"}}\", \"profile_type\": …, \"start\": Unix ms, \"end\": Unix ms}}"
+            "invalid body of the delete request: {error}: send {{\"selector\": \"{{service_name=\\\"a\\\"}}\", \"profile_type\": …, \"start\": Unix ms, \"end\": Unix ms}}"
         ))
     })?;
     DeleteRequest::parse(&selector, profile_type.as_deref(), start.map(TimestampMs), end.map(TimestampMs))?

@@ -1,8 +1,7 @@
-//! Notices: empty marker objects, one for each unfinished delete. With one listing of them, the compactor that is responsible for a tenant
-//! finds the deletes that other processes have accepted.
+//! Writes and lists notices. A notice is an empty marker object in the bucket for one unfinished delete request. By listing the notices, a
+//! compactor finds the requests that other processes have accepted for its tenants.
 //!
-//! A notice is only a hint. It is written after the delete's request object, and removed after the delete's receipt (its final report) is
-//! written.
+//! A notice is only a hint. It is written after the request has been stored, and removed after the request's final report has been written.
 
 use std::collections::BTreeMap;
 

@@ -29,10 +29,10 @@ pub(super) struct Rewritten {
     pub(super) format: u32,
     pub(super) at_ms: i64,
     pub(super) version: u64,
-    /// The blocks that had files but were not in the catalog when the delete finished rewriting blocks. They may hold deleted rows, so the
-    /// delete is reported as done only after their files are removed.
+    /// The blocks that were stored in the bucket but not listed in the catalog when the last matching row was removed. They may still hold
+    /// deleted rows, so the delete request is done only when their files are gone.
     pub(super) waiting: BTreeSet<Ulid>,
-    /// False if an earlier release wrote this record. Such releases did not fill in `remaining`.
+    /// Whether the field `remaining` is valid. It is false in records from earlier releases, which did not have that field.
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,8 +95,8 @@ impl Rewritten {
         }
     }
 
-    /// Returns the live blocks that may still contain rows that match the delete. A catalog repair or a restored backup has brought back
-    /// these blocks, or the blocks from which they were merged.
+    /// Returns the live blocks that may still contain rows that the delete request should have removed. This happens if a catalog repair or
+    /// a restored backup has brought an old block back. Blocks that were merged from such a block are included.
     pub(super) fn suspects(&self, fence: &DeleteCutoff, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
@@ -174,7 +174,8 @@ impl DeleteFolder {
         self.get().await
     }
 
-    /// Writes an object unless it already exists. The stored version, which [`Self::get`] returns, is authoritative.
+    /// Writes an object into the delete request's folder, unless it already exists. Another process may have written it first, so call
+    /// [`Self::get`] to learn the content that counts.
     pub(super) async fn put_new<T: DeleteObject>(&self, object: &T) -> Result<(), DeleteError> {
         let key = format!("{}{}", self.prefix, T::NAME);
         let put = self.bucket.put_if_absent(&key, encode(object)).await;
@@ -223,8 +224,8 @@ impl DeleteFolder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
-        // Suppose block A was merged into block B, and B still had matching rows. Then the rewrite of A was never committed: it lost a race
-        // with a merge or another delete. Leave out the record of A, so that no row is counted twice.
+        // Avoid counting rows twice. Suppose that there are records for the blocks A and B, and that B was made from A. B still had the
+        // matching rows, so the rewrite of A never took effect: another commit replaced A first. The record of A is therefore left out.
         let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
         all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)

@@ -25,8 +25,9 @@ impl Compactor {
     ) -> Result<bool, DeleteError> {
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
         let non_live = self.non_live_blocks(tenant, state).await?;
-        // Decide which blocks outside the catalog may still hold deleted rows. A block that left the catalog after the delete finished
-        // rewriting has none. An uncommitted upload may have some if it began before the rewriting finished.
+        // Decide whether a block outside the catalog may still hold deleted rows. That is so if it was already outside when the last
+        // matching row was removed. It is also so for an uncommitted upload that began before that moment. Blocks that left the catalog
+        // later are clean.
         let is_in_the_way = |block: &_| {
             let block: &flamelake_block::meta::Ulid = block;
             rewritten.waiting.contains(block)

@@ -16,8 +16,8 @@ use flamelake_wire::deletes::{Remaining, WholeHours};
 use crate::Compactor;
 use crate::error::MergeError;
 
-/// A delete's final report suggests a selector for deleting the hourly sums that remain. This is the maximum total length of the service
-/// names in that selector. Above it, the services are left out, so that the selector fits into a request.
+/// If a delete request cannot remove some hourly sums, its final report suggests a selector that would delete them. This is the maximum
+/// total length of the service names in that selector. Above it, the selector names no services, so that it still fits into a request.
 const SERVICE_BYTES_MAX: usize = 4 << 10;
 
 /// A summary of the hourly sums that may match a delete but were kept.
@@ -38,7 +38,8 @@ fn hour_of(ms: i64) -> i64 {
 }
 
 impl Compactor {
-    /// Describes the profiles that the delete had to leave, if there are any. Call it after the delete has rewritten the blocks of `state`.
+    /// Describes the profiles that may match the delete request but could not be removed, if there are any. Such profiles have been added
+    /// into hourly sums together with others. Call it after the matching rows have been removed from the blocks of `state`.
     pub(super) async fn find_remaining(
         &self,
         tenant: &TenantId,
@@ -120,8 +121,8 @@ impl Compactor {
     }
 }
 
-/// Returns the time range in which to look for hourly sums. The range begins at a whole hour, because a sum has the time of its first
-/// profile, which can be before the range of the delete.
+/// Returns the time range in which to search for hourly sums that a delete request may affect. The start is rounded down to a whole hour. A
+/// sum carries the time of its first profile, which can be earlier than the request's own range.
 fn times_of_sums(predicate: &DeletePredicate) -> (TimestampNs, TimestampNs) {
     (TimestampMs(hour_of(predicate.range.start().0)).to_ns(), predicate.range.end_ns())
 }

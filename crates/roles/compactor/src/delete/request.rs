@@ -29,7 +29,7 @@ impl DeleteRequest {
             )));
         }
         if selector.trim().is_empty() {
-            return Err(StatusError::invalid_argument("selector is empty: write {} to delete everything"));
+            return Err(StatusError::invalid_argument("the selector is empty: name the profiles to delete, or use the selector {} to delete all profiles"));
         }
         let start = start.unwrap_or(TimestampMs(i64::MIN));
         let end = end.unwrap_or(TimestampMs(i64::MAX));
@@ -39,15 +39,15 @@ impl DeleteRequest {
         })
     }
 
-    /// Refuses a delete whose selector keeps some samples by span id or trace id. A query can filter single samples, but a delete removes
-    /// whole profiles, so it would destroy more than the same selector shows. Delete requests that are already stored are not checked
-    /// again.
+    /// Refuses a delete request whose selector excludes some samples by span id or trace id, as in `span_id!="…"`. A query can filter
+    /// single samples, but a delete removes whole profiles. It would therefore destroy more than a query with the same selector shows.
+    /// Requests that are already stored are not checked again.
     pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
         let keeps_samples = |matcher: &&Matcher| SampleIdMatcher::new(matcher).is_some() && matcher.matches_value("");
         match self.predicate.selector.matchers().iter().find(keeps_samples) {
             None => Ok(self),
             Some(matcher) => Err(StatusError::invalid_argument(format!(
-                "a delete removes whole profiles, so it cannot keep samples by {:?}: remove that matcher",
+                "a delete request removes whole profiles, so it cannot spare single samples by their label {:?}: remove that matcher from the selector",
                 matcher.name()
             ))),
         }

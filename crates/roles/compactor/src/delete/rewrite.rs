@@ -20,7 +20,8 @@ use crate::removals::describe_blocks_to_remove;
 const PASSES_MAX: usize = 100;
 
 impl Compactor {
-    /// Rewrites blocks until a pass over a freshly loaded catalog state finds no match, and then stores the `Rewritten` record.
+    /// Rewrites blocks without the rows that match the delete request, until a freshly loaded catalog has no block with a match. Then
+    /// stores a `Rewritten` object in the bucket, which records that this step is done.
     pub(super) async fn rewrite_blocks(
         &self,
         tenant: &TenantId,
@@ -95,8 +96,8 @@ impl Compactor {
         Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
     }
 
-    /// Rewrites a block that is stored but not listed in the catalog, without the rows of a delete. A catalog repair can then make the
-    /// remaining rows live.
+    /// Removes the rows that match a delete request from a block that is stored but not listed in the catalog. The other rows go into a new
+    /// block, which a catalog repair can then add to the catalog.
     pub(crate) async fn rewrite_unlisted(
         &self,
         tenant: &TenantId,

@@ -10,7 +10,8 @@ use futures::future::try_join_all;
 use super::Input;
 use crate::error::MergeError;
 
-/// The data to prefetch: the tables that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
+/// Selects the data to prefetch: the profiles, symbols and samples of each service. Span and trace ids are rare, so they are fetched later
+/// with their rows.
 const NEEDS: ReadRequirements = ReadRequirements {
     sums: None,
     profiles: true,

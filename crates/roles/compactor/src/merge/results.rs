@@ -1,8 +1,8 @@
-//! The blocks that a merge writes: which rows each of them gets, and which rows its `block.json` claims.
+//! Distributes the rows of a merge over its result blocks, and writes the metadata of these blocks.
 //!
-//! A `block.json` *claims* the rows that the block is responsible for. It names a shard (a subset of the tenant's services) and ranges of
-//! write-ahead logs. Together, the result blocks must claim exactly what the source blocks did, even where there are no rows. Otherwise a
-//! repair of the catalog could not tell an empty part from a missing one. So an empty shard gets a block, and an empty time period is added
+//! A block's `block.json` states which rows the block is responsible for: a subset of the services (a shard), and ranges of write-ahead
+//! logs. Together, the result blocks must be responsible for exactly what the source blocks were, even for parts without rows. Otherwise a
+//! catalog repair could not tell an empty part from a lost one. So an empty shard still gets a block, and an empty time period is assigned
 //! to the neighbouring block.
 
 use std::collections::BTreeSet;
@@ -83,8 +83,8 @@ impl ResultBlocks {
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
     }
 
-    /// Adds series to a result block, and returns the parts of its files that are ready for upload. A partition (the data of one service)
-    /// may be written in several calls. In the first call, `used` must then list the stacks of all these calls.
+    /// Adds series to the result block with index `at`, and returns the parts of its files that are ready for upload. The data of one
+    /// service may be written in several calls. In that case, the first call must pass in `used` the stacks that all these calls use.
     pub(super) async fn write(
         &mut self,
         at: usize,
@@ -171,8 +171,10 @@ impl ResultBlocks {
     }
 }
 
-/// Returns which of the write-ahead log ranges of the block `source` go into the metadata of the result block for the period `own`. If all
-/// rows of `source` are in one of the `periods`, that period's block gets all the ranges undivided, and the others get `None`. This keeps
+/// Returns the write-ahead log ranges that one result block inherits from the block `source`. `periods` are the time periods of all result
+/// blocks, and `own` is the period of this one.
+///
+/// If all rows of `source` fall into one period, the block of that period inherits all ranges, and the other blocks get `None`. This keeps
 /// the lists in `block.json` short.
 fn claimed_ranges(source: &BlockMeta, own: TimePeriod, periods: &[TimePeriod]) -> Option<Vec<LogRange>> {
     let has_all_rows =

@@ -41,7 +41,8 @@ struct SeriesBuilder<'a> {
     source: usize,
     /// The ids of the profiles from the source blocks that were already read.
     seen: HashSet<ProfileId>,
-    /// The duplicate profiles of a series that is read in several parts. Their first copy may be in another part; see [`Slice::repeated`].
+    /// The profiles to drop because an earlier source block has them too. This is needed for a series that is read in several parts, where
+    /// the first copy may be in another part. See [`Slice::repeated`].
     repeated: &'a HashSet<(usize, ProfileId)>,
     filter: RowFilter,
     is_too_large: bool,
@@ -81,8 +82,8 @@ impl<'a> RowsMerger<'a> {
         Ok(builders.into_iter().map(|one| one.rows).collect())
     }
 
-    /// Finds the stacks that [`rows`](Self::rows) will return for some slices (parts of a service's rows that fit into memory). The writer
-    /// needs them in advance, because it writes the symbols before the rows, and must write only those that are used.
+    /// Finds the stacks that [`rows`](Self::rows) will return for these slices. A slice is a part of a service's rows that fits into
+    /// memory. The block writer needs the stacks in advance, because it writes the symbols before the rows, and omits unused symbols.
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],
@@ -118,7 +119,8 @@ impl<'a> RowsMerger<'a> {
             };
             let from = TimestampNs(period.first_ns);
             let to = TimestampNs(period.last_ns);
-            // Request all columns, as `read` does. The reader does not cache such reads, which saves memory.
+            // Request all columns, although only the stacks are needed. The block reader does not cache reads of all columns, which saves
+            // memory.
             let ids = Vec::from_iter(wanted.keys().copied());
             let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
@@ -172,8 +174,8 @@ impl<'a> SeriesBuilder<'a> {
         Self { rows, source: 0, seen: HashSet::new(), repeated, filter: series.filter.clone(), is_too_large: false }
     }
 
-    /// Switches to the next source block, whose rows may duplicate those of earlier blocks. Duplicates within one block are kept, because
-    /// they were pushed twice.
+    /// Switches to the next source block. From now on, profiles that an earlier source block also had are dropped as duplicates. Equal
+    /// profile ids within one block are not dropped.
     fn start_source(&mut self, source: usize) {
         if self.source != source {
             self.source = source;

@@ -15,8 +15,8 @@ use crate::error::MergeError;
 /// numbers have 16 bits.
 const PIECES_MAX: u64 = 1024;
 
-/// The bytes that the block writer keeps in memory until it has finished a partition (the data of one service). It needs memory for each
-/// profile's row and columns, and for each sample in the precomputed sums (rollups).
+/// The bytes per profile that the block writer keeps in memory until it has written all rows of a service. The next constant gives the
+/// bytes per sample, which the writer needs for its precomputed sums.
 const KEPT_PROFILE_BYTES: u64 = 128;
 const KEPT_SAMPLE_BYTES: u64 = 8;
 
@@ -25,8 +25,8 @@ const KEPT_SAMPLE_BYTES: u64 = 8;
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
     pub(super) period: TimePeriod,
-    /// The duplicate profiles, as pairs of source block index and profile id. The first copy of each is in an earlier source block,
-    /// possibly in another time range of the series. Empty if this slice holds whole series.
+    /// The profiles to drop because an earlier source block has them too, as pairs of source block index and profile id. It is filled only
+    /// if one series is divided by time, because the first copy may then be in another slice.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
 }
 
@@ -59,8 +59,8 @@ pub(super) async fn slices(
     Ok(out)
 }
 
-/// Groups the slices (parts of a service's rows) that are written as one partition of the block. Fewer partitions are better, because each
-/// one repeats the symbol table and has its own precomputed sums.
+/// Groups slices, so that each group can be written as one partition of the block. A slice is a part of a service's rows that fits into
+/// memory. Fewer partitions are better, because each one repeats the symbol table and has its own precomputed sums.
 pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Slice>> {
     let mut partitions = Vec::<Vec<Slice>>::new();
     let mut room = None::<u64>;
@@ -143,8 +143,8 @@ fn repeated(entries: &[ProfileEntry]) -> HashSet<(usize, ProfileId)> {
     out
 }
 
-/// Returns the times at which an oversized series is divided into parts that fit into memory: the start time of each part. The first is
-/// `i64::MIN`.
+/// Divides a series that is too large for memory into time ranges of about `bytes_max` bytes. Returns the start time of each range. The
+/// first is `i64::MIN`.
 fn starts(entries: &mut [ProfileEntry], bytes_max: u64) -> Vec<i64> {
     entries.sort_unstable_by_key(|row| row.time_ns);
     let mut starts = vec![i64::MIN];

@@ -13,15 +13,15 @@ use flamelake_block::meta::BlockMeta;
 
 use super::{BlocksToMerge, MergeTask, PlanLimits, RESTING_SHARE, groups, rest_ends_ns};
 
-/// Maximum number of times at which one job divides its rows. A job thus writes at most 16 blocks, the same limit as for dividing by
-/// service.
+/// Maximum number of points in time at which one job divides its rows. With 15 such points, a job writes at most 16 blocks, as many as when
+/// it divides rows by service.
 const CUTS_MAX: u64 = 15;
-/// The blocks of one short merge window (level 1) are divided by time into at most this many parts. Each part repeats the symbol table, so
-/// shorter parts would hardly be smaller.
+/// Maximum number of time ranges into which the blocks of one `compactor.first-window` are divided. Each resulting block repeats the symbol
+/// table, so shorter ranges would hardly give smaller blocks.
 const PARTS_PER_WINDOW_MAX: i64 = 128;
 
-/// Removes from `blocks` those that span several days and whose first day is complete. Returns the tasks that cut them by day, and the
-/// ranges of days that will receive rows.
+/// Plans the tasks that divide blocks which span several days into one block per day. A block is divided only after its first day has
+/// ended. Such blocks are removed from `blocks`. Also returns the ranges of day numbers that will get new blocks.
 pub(super) fn take_across_days(
     blocks: &mut Vec<&BlockMeta>,
     limits: &PlanLimits,
@@ -37,7 +37,8 @@ pub(super) fn take_across_days(
         let days = windows_of(block, day_ns);
         let mut task =
             MergeTask { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
-        // If the other blocks of the first day are small, merge them in the same job, so that the cut writes only one extra block.
+        // The task will write a new block for the first day. If that day's existing blocks are small, merge them into the new block right
+        // away, instead of in a separate job.
         let position = |day: i64| blocks.partition_point(|other| other.min_time_ns.div_euclid(day_ns) < day);
         let first_day = &blocks[position(*days.start())..position(days.start() + 1)];
         let is_free = |other: &&BlockMeta| other.shard == block.shard && !taken.contains(&other.ulid);
@@ -55,9 +56,12 @@ pub(super) fn take_across_days(
     (tasks, due.iter().map(|block| windows_of(block, day_ns)).collect())
 }
 
-/// Plans the cuts of blocks that reach back into an earlier short merge window and overlap another ingester's block there. This applies
-/// only to days that are not complete. Removes these blocks from `blocks` and returns their tasks. Without the cut, profiles that are in
-/// both blocks would be deduplicated only when the whole day is merged.
+/// Plans the tasks that divide blocks at the boundaries of the short merge windows (`compactor.first-window`), and removes these blocks
+/// from `blocks`.
+///
+/// A block is divided if it begins in an earlier window, and overlaps another ingester's block there. The two blocks may hold the same
+/// retried profile. Without the division, that duplicate would stay until the whole day is merged. So this applies only to days that have
+/// not ended.
 pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let [window_ns, day_ns] = limits.windows_ns;
     let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
@@ -98,8 +102,8 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
         end_ns = end_ns.max(block.max_time_ns);
         next.min_time_ns <= end_ns
     });
-    // An ingester drops retried pushes itself, unless they are very late. So blocks from a single ingester can wait for the merge of the
-    // whole day.
+    // Handle overlapping blocks now only if this is the merge of a whole day, or if they come from several ingesters. Blocks of a single
+    // ingester rarely hold duplicates, because the ingester drops retried pushes itself unless they are very late.
     for chain in chains.filter(|chain| chain.len() > 1 && (level == 2 || have_several_ingesters(chain))) {
         overlapping.extend(chain.iter().map(|block| block.ulid));
         if !chain.iter().any(is_resting) {
@@ -110,14 +114,15 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
     if !tasks.is_empty() {
         return tasks;
     }
-    // Do not merge the blocks before and after a block that stays unchanged. The result would overlap the unchanged block in time.
+    // Some blocks cannot be merged now. Do not merge their earlier neighbours with their later ones, because the result would overlap the
+    // skipped block in time.
     let stays =
         |block: &&BlockMeta| overlapping.contains(&block.ulid) || is_resting(block) || block.bytes >= limits.bytes_max;
     blocks.split(stays).flat_map(merges).collect()
 }
 
-/// Cuts overlapping blocks at the same times, into parts of about half the size limit of a job. The step between cuts is a power of two, so
-/// that the cuts of a later plan line up with earlier cuts.
+/// Divides overlapping blocks at the same points in time. The rows between two such points fill about half the size limit of a merge. The
+/// distance between the points is a power of two in nanoseconds, so that the points of a later plan line up with them.
 fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<MergeTask> {
     if bytes_of(chain) <= limits.bytes_max {
         return Vec::new();
@@ -137,8 +142,8 @@ fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> MergeTask {
     MergeTask { cuts, lane: block.ulid.random() as usize, ..BlocksToMerge { level, blocks: vec![block.ulid] }.into() }
 }
 
-/// Returns the multiples of `step_ns` within the block's time range, as cut times. If there are too many, later jobs make the remaining
-/// cuts.
+/// Returns the times at which to divide a block: the multiples of `step_ns` within its time range. If there are more than `CUTS_MAX`, some
+/// are skipped, and later jobs divide the resulting blocks further.
 fn multiples(block: &BlockMeta, step_ns: i64) -> Vec<i64> {
     let (first, last) = windows_of(block, step_ns).into_inner();
     let every = last.abs_diff(first).div_ceil(CUTS_MAX).max(1) as usize;

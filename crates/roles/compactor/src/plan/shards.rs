@@ -14,14 +14,15 @@ use flamelake_catalog::is_non_final_block_of_flush;
 
 use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns, weeks};
 
-/// A job that divides blocks by service (a split) writes at most `2^SPLIT_BITS_MAX` blocks. With more, the blocks would be so small that
-/// their requests to the bucket would cost more than splitting twice.
+/// Limits how many blocks a job may write when it divides blocks by service. The limit is a power of two: 4 bits allow 16 blocks. With
+/// more, the blocks would be so small that their requests to the bucket would cost more than dividing in two steps.
 const SPLIT_BITS_MAX: u8 = 4;
-/// Maximum number of blocks that one plan rewrites only to add the precomputed sums that they lack.
+/// Some older blocks lack the precomputed sums that speed up queries, and are rewritten to add them. This is the maximum number of such
+/// rewrites in one merge plan.
 const REWRITES_MAX: usize = 4;
 
-/// The blocks whose newest rows are in one merge window. They are grouped by shard (a subset of the tenant's services), and sorted by their
-/// oldest rows.
+/// The blocks of one merge window, which is a fixed period whose blocks are merged together. A block belongs to the window of its newest
+/// row. The blocks are grouped by the subset of services that they hold (their shard), and sorted by start time.
 struct Window<'a> {
     number: i64,
     level: u32,
@@ -32,13 +33,13 @@ struct Window<'a> {
 /// Returns merge tasks, no two of which use the same block. Tasks of merge level 1 come before level 2, and older time windows come first.
 /// Blocks in `excluded` are ignored.
 ///
-/// `compactors` is the number of compactors. Which of them gets a block does not depend on other blocks. So two compactors rarely pick the
-/// same block, even if they plan with different versions of the catalog.
+/// Each task is assigned to one of `compactor_count` compactors. The assignment of a block does not depend on other blocks. So two
+/// compactors rarely pick the same block, even if they plan with different versions of the catalog.
 pub fn plan_sharded_merges<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
     limits: &PlanLimits,
-    compactors: usize,
+    compactor_count: usize,
     now_ns: i64,
 ) -> Vec<MergeTask> {
     let is_free = |block: &&BlockMeta| !excluded.contains(&block.ulid) && !is_non_final_block_of_flush(block);
@@ -49,7 +50,7 @@ pub fn plan_sharded_merges<'a>(
     let mut tasks = cuts::take_across_windows(&mut blocks, limits, now_ns);
     let mut busy_days = BTreeSet::new();
     for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
-        let own = window.tasks(limits, compactors, now_ns);
+        let own = window.tasks(limits, compactor_count, now_ns);
         if !own.is_empty() {
             let days = window.shards.values().flatten().map(|block| block.max_time_ns.div_euclid(limits.windows_ns[1]));
             busy_days.extend(days);
@@ -57,12 +58,12 @@ pub fn plan_sharded_merges<'a>(
         tasks.extend(own);
     }
     tasks.extend(by_day);
-    // Do not merge a whole day while shorter windows of that day are being merged. Also wait while blocks that span several days are still
-    // to be divided, which adds blocks to this day. Each such new block would cause the whole day to be rewritten.
+    // Postpone the merge of a whole day while other tasks will still add blocks to that day. Those tasks merge shorter windows of the day,
+    // or divide blocks that span several days. Otherwise each new block would cause the whole day to be rewritten.
     let is_busy = |day: &i64| busy_days.contains(day) || days_to_cut.iter().any(|days| days.contains(day));
     let mut unsummed = Vec::new();
     for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !is_busy(&day.number)) {
-        let own = day.tasks(limits, compactors, now_ns);
+        let own = day.tasks(limits, compactor_count, now_ns);
         unsummed.extend(day.shards.into_values().flatten().filter(|block| own.is_empty() && lacks_sums(block, limits)));
         tasks.extend(own);
     }
@@ -72,8 +73,8 @@ pub fn plan_sharded_merges<'a>(
     by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
     tasks.extend(by_week);
     unsummed.retain(|block| !in_weeks.contains(&block.ulid));
-    // Rewrite the newest days first, because they are queried most. Only a few are planned at a time, so that merges of new blocks are not
-    // delayed.
+    // Rewrite the blocks that lack precomputed sums. Begin with the newest days, because they are queried most. Plan only a few rewrites at
+    // a time, so that merges of new blocks are not delayed.
     let rewrite = |block: &BlockMeta| MergeTask {
         lane: block.ulid.random() as usize,
         ..BlocksToMerge { level: 2, blocks: vec![block.ulid] }.into()
@@ -101,8 +102,8 @@ pub(crate) fn next_change_ns<'a>(
     blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// Whether a block should be rewritten to add precomputed sums. This waits until all processes can read block format 3. An earlier release
-/// would drop `has_sums` from the catalog, and the block would be rewritten again and again.
+/// Whether a block should be rewritten to add the precomputed sums that speed up queries. The result is false until all processes can read
+/// block format 3. An older release would drop the flag `has_sums` from the catalog, so the block would be rewritten again and again.
 fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
     let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN_FOR_SUMS)
         || block.profile_count() > PROFILES_MIN_FOR_SUMS / 4 * block.service_count().max(4) as u64;
@@ -139,8 +140,9 @@ impl Window<'_> {
                 lane,
                 ..BlocksToMerge { level: self.level, blocks }.into()
             };
-            // If this shard (a subset of the tenant's services) is too large, split its blocks. Otherwise merge them, but wait while a
-            // larger shard that contains this one still has to be split. That split would add blocks to this shard.
+            // A shard is a subset of the tenant's services. If this shard is too large, divide its blocks into smaller shards. Otherwise
+            // merge its blocks. The merge waits while a larger shard that contains this one is still to be divided, because that will add
+            // blocks here.
             if shard.prefix_bits() < bits {
                 let split_bits = (bits - shard.prefix_bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -163,19 +165,19 @@ impl Window<'_> {
         tasks
     }
 
-    /// Groups the blocks of an oversized shard (a subset of the tenant's services) into the jobs that split them. Until the time window has
-    /// ended, only groups with the maximum number of blocks are returned.
+    /// Groups blocks into the jobs that divide them by service. The blocks belong to one shard, a subset of the tenant's services that has
+    /// grown too large. Until the time window has ended, a last group with fewer than `blocks_max` blocks waits for more.
     fn splits(&self, blocks: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
-        // A job that divides blocks by service holds only one service in memory at a time, so it can also process a block that is too large
-        // for any group.
+        // A block that exceeds the size limit of a job gets a job of its own. That is safe, because a job that divides blocks by service
+        // holds only one service in memory at a time.
         groups.extend(blocks.iter().filter(|block| block.bytes >= limits.bytes_max).map(|block| vec![block.ulid]));
         groups
     }
 
-    /// Groups into merge jobs the blocks of a shard (a subset of the tenant's services) that needs no further split. Until the time window
-    /// has ended, only groups with the maximum number of new blocks are returned.
+    /// Groups blocks into merge jobs. The blocks belong to one shard, a subset of the tenant's services that is small enough already. Until
+    /// the time window has ended, only newly flushed blocks are merged, and only in full groups of `blocks_max`.
     fn merges(&self, blocks: &[&BlockMeta], limits: &PlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
         let is_ready = |block: &&BlockMeta| match self.is_complete {
             true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
@@ -186,11 +188,11 @@ impl Window<'_> {
         groups
     }
 
-    /// Returns into how many shards (subsets of the services) this time window is divided, as a base-2 logarithm: 3 means 8 shards. Shards
-    /// are never joined, so the number never decreases.
+    /// Returns the number of hash bits by which the services of this time window are divided into subsets (shards). For example, 3 bits
+    /// give 8 shards. Shards are never joined, so the number never decreases.
     fn bits(&self, limits: &PlanLimits) -> u8 {
-        // If `size` exceeds `max`, returns how many halvings bring it down to `max / share`; otherwise 0. Aiming below `max` leaves the
-        // resulting blocks room to grow.
+        // Returns how often `size` must be halved. That is 0 if it is within `max`. Otherwise the target is only a part of `max`, so that
+        // the resulting blocks have room to grow. For example, a `share` of 4 aims at a quarter of `max`.
         let needed = |size: u64, max: u64, share: u64| match size > max {
             true => (size.div_ceil((max / share).max(1)) - 1).checked_ilog2().map_or(0, |bits| bits + 1),
             false => 0,
@@ -199,7 +201,8 @@ impl Window<'_> {
         let services = self.services() as u64;
         let services_max = limits.services_max.min(limits.partitions_max() / 2) as u64;
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
-        // A service is never divided among shards, so limit the shards by the number of services. Additional shards would be empty.
+        // Each service belongs to exactly one subset (shard), so too many shards would leave some empty. Allow at most one shard per two
+        // services.
         let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
         self.shards.keys().map(|shard| shard.prefix_bits()).fold(wanted.min(useful) as u8, u8::max)
     }

@@ -1,7 +1,7 @@
-//! Plans the merges of days into blocks of a week, which is level 3 (docs/design/shards.md#weeks).
+//! Plans the merges that combine the blocks of seven days into one block per week, which is merge level 3 (docs/design/shards.md#weeks).
 //!
-//! The retention removes whole blocks, so the block of a week is cut back into days before it begins to expire. For that, this module
-//! leaves the block to `cuts`, which divides every block that spans several days.
+//! The retention can remove only whole blocks. So a week's block is divided into days again before its first day expires. The module `cuts`
+//! plans that division, as for any other block that spans several days.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +11,18 @@ use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
-/// The blocks of a week are merged this many days after its end, to allow for late rows. The merged block is cut back into days this many
-/// days before its first day begins to expire.
+/// A safety margin in days, which is used twice. A week's blocks are merged this long after the week has ended, to allow for late rows. The
+/// merged block is divided into days again this long before its first day begins to expire.
 const MARGIN_DAYS: i64 = 1;
-/// A week is merged only if the merged block can stay for this many days before it must be divided into days again for the retention.
-/// Merging and dividing rewrite its rows twice.
+/// The minimum lifetime of a week's merged block, in days. Before it expires, such a block must be divided into days again. If that would
+/// happen sooner, the week is not merged, because rewriting its rows twice would not pay off.
 const STAY_DAYS_MIN: i64 = 14;
 /// Maximum number of profiles in the block of a week. A query whose range ends inside a block reads all profiles of the selected services
 /// in that block. So the block of a week must not be much larger than the block of a busy day.
 const PROFILES_MAX: u64 = 500_000;
 
-/// Removes from `blocks` the week blocks that do not have to be cut yet, and returns the tasks that merge days into weeks. The caller must
-/// drop such a task if another task uses one of its blocks.
+/// Returns the tasks that merge the blocks of seven days into one block per week. The caller must drop such a task if another task uses one
+/// of its blocks. Also removes existing week blocks from `blocks`, unless they are due to be divided into days again.
 pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let mut weeks = BTreeMap::<i64, BTreeMap<_, Vec<&BlockMeta>>>::new();
     for block in blocks.iter() {
@@ -34,8 +34,8 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
                 && own.iter().map(|block| block.profile_count()).sum::<u64>() <= PROFILES_MAX
                 && groups(own, limits).len() == 1
     };
-    // Skip a week whose blocks divide the services differently, so that one shard (a subset of the services) contains another. A merge
-    // reads only one shard, so it could miss the duplicate of a retried push.
+    // Skip a week in which some blocks hold a large subset of the services, and others only a part of that subset. A merge reads only
+    // blocks with the same subset (shard). It could therefore miss the second copy of a retried push.
     weeks.retain(|week, shards| {
         let is_nested = shards.keys().any(|shard| shard.ancestors().any(|larger| shards.contains_key(&larger)));
         shards.retain(|_, own| fits(own));
@@ -63,7 +63,8 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
     tasks
 }
 
-/// Returns when the block's week is due to be merged. For a block that already holds a week, returns when it is due to be cut into days.
+/// Returns the Unix time in nanoseconds at which the block is due to be merged with the rest of its week. If the block already covers a
+/// week, returns the time at which it is due to be divided into days.
 pub(super) fn change_ns(block: &BlockMeta, limits: &PlanLimits) -> i64 {
     let week = week_of(block.max_time_ns, limits);
     if block.level < LEVEL { merge_ns(week, limits) } else { cut_ns(week, limits) }

@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 use super::memory::SymbolAccount;
 use super::rows::{Chunk, ProfileSamples, SeriesHead};
 
-/// Estimated memory of a partition (the rows of one service) without its series and symbols. Half is for the first allocation of each
-/// collection, and half for the metadata that a flush writes for the partition.
+/// Estimated fixed memory for holding the rows of one service, in bytes, not counting series and symbols. Half is for the initial capacity
+/// of the maps and vectors. The other half is for the service's metadata in the block that a flush writes.
 pub(crate) const PARTITION_BYTES: u64 = 2048;
 /// Estimated overhead of a symbol table beyond the size that it reports: the headers of its shared chunks, and its entry in the tenant's
 /// map.
@@ -96,10 +96,10 @@ pub(crate) struct AppendBuffers {
     stacks: Vec<u32>,
     /// The stack id in the upper 32 bits and the sample index in the lower 32 bits, because one integer sorts faster than a pair.
     order: Vec<u64>,
-    /// The entries of `order` whose value in the sample type that is being processed is not zero.
+    /// The entries of `order` for the samples that have a non-zero value. It is refilled for each sample type.
     kept: Vec<u64>,
-    /// For each sample type, whether all its values were zero so far. The samples of a profile are processed in groups that have the same
-    /// labels.
+    /// For each sample type of the current profile, whether all its values have been zero so far. It is updated after each group of samples
+    /// with equal labels.
     is_empty: Vec<bool>,
     new: ProfileSamples,
 }
@@ -152,8 +152,8 @@ impl PartitionHead {
         growth
     }
 
-    /// Appends a profile without samples for each sample type whose values are all zero (see [`empty_profile`]). Such a profile describes
-    /// the whole process, so it gets only the labels that all series of the pushed profile share.
+    /// If all values of a sample type are zero, appends a profile without samples for that type (see [`empty_profile`]). Such a profile
+    /// describes the whole process. So it gets only the labels that all samples of the pushed profile have in common.
     #[cold]
     fn append_empty(&mut self, seq: u64, frame: &ProfileFrame, scratch: &mut AppendBuffers, growth: &mut u64) {
         let Some((first, others)) = frame.groups.split_first() else { return };
@@ -162,8 +162,8 @@ impl PartitionHead {
         scratch.new.clear();
         scratch.new.row = Some(profile_row(frame, 0));
         for column in (0..frame.sample_types.len()).filter(|column| scratch.is_empty[*column]) {
-            // Invert the bits of the label hash (the fingerprint), so that the series of empty profiles differs from the normal series with
-            // the same labels.
+            // Empty profiles are kept in a series of their own. Invert the bits of the label hash, so that this series is not confused with
+            // the normal series that has the same labels.
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
@@ -204,8 +204,8 @@ impl AppendBuffers {
         self.order.sort_unstable();
     }
 
-    /// Collects the non-zero values of one sample type (`column`) from the sorted samples. Returns `false` if all are zero. The samples'
-    /// series then gets no profile of this sample type (docs/compatibility/ingest.md#series-and-their-types).
+    /// Collects the non-zero values of the sample type with index `column` from the current group of samples. Returns `false` if all are
+    /// zero. In that case, no profile of this sample type is stored for the group (docs/compatibility/ingest.md#series-and-their-types).
     fn gather(&mut self, frame: &ProfileFrame, column: usize) -> bool {
         let columns = frame.sample_types.len();
         let new = &mut self.new;
@@ -247,8 +247,8 @@ fn profile_row(frame: &ProfileFrame, total: i64) -> ProfileRow {
 pub(crate) struct Generation {
     /// The name of the log, `<ingester>/<epoch>`. The epoch is the id of one log of that ingester.
     pub(crate) log: String,
-    /// Exclusive start of the range of log segments. When these rows are committed, the catalog's blocks should contain the log exactly up
-    /// to this segment.
+    /// The last log segment before this batch of rows. When the batch is committed, the catalog's blocks should already contain the log up
+    /// to exactly this segment.
     pub(crate) from: u64,
     /// Inclusive end of the range of log segments: the last segment from which rows of this tenant were added.
     pub(crate) to: u64,

@@ -58,8 +58,10 @@ impl MemoryAccount {
         self.max / 4 * 3
     }
 
-    /// Returns how many bytes flushes should release when memory is low. The target is five eighths of the limit, so that the next push
-    /// does not cause another shortage. If the shortage comes from memory that pushes in progress have reserved, the result is at least 1.
+    /// Returns how many bytes flushes should release when memory is low. The goal is to get down to five eighths of the limit, so that the
+    /// next push does not cause another shortage.
+    ///
+    /// Memory can also be low only because running pushes have reserved much of it. The result is then 1, so that a flush still starts.
     pub(crate) fn excess_bytes(&self) -> u64 {
         self.used_bytes().saturating_sub(self.max / 8 * 5).max(u64::from(self.is_near_full()))
     }

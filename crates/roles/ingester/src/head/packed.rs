@@ -10,7 +10,7 @@ use flamelake_pprof::reader::ProtobufReader;
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     let unit = common_divisor(values.iter().copied());
-    // Avoid the slow division in the two most common cases.
+    // Divide a value by the common divisor `unit`. Division is slow, so skip it in the two most common cases.
     let in_units = |value: i64| match value {
         _ if unit == 1 => value,
         _ if value == unit => 1,

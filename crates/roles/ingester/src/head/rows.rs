@@ -104,7 +104,7 @@ fn pad<T: Clone + Default>(column: &mut Vec<T>, rows_before: usize, new: &[T], n
     column.resize(rows_before + new_rows, T::default());
 }
 
-/// All rows of one series in one generation.
+/// The in-memory rows of one series, within one batch of rows that is flushed together.
 #[derive(Clone, Debug)]
 pub(crate) struct SeriesHead {
     pub(crate) labels: Labels,

@@ -168,8 +168,8 @@ fn entry(series: &SeriesHead) -> SeriesEntry {
 }
 
 impl SnapshotPartition {
-    /// Calls `run` for each maximal run of adjacent profiles that are in the time range and that the query does not already read from
-    /// blocks.
+    /// Finds the profiles that the query needs: those in the time range that it does not already read from blocks. Calls `run` once for
+    /// each stretch of such profiles that are adjacent in a chunk.
     fn runs(
         &self,
         series: &[u32],

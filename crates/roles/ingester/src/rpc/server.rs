@@ -22,13 +22,14 @@ pub struct IngesterRpc {
 
 impl std::fmt::Debug for IngesterRpc {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("IngesterRpc")
+        f.write_str("IngesterRpcHandler")
     }
 }
 
-/// Builds the service for `flamelake_rpc::App::with_grpc_service`. It refuses messages larger than `bytes_max`.
-pub fn ingester_service(ingester: Arc<dyn IngesterApi>, bytes_max: usize) -> IngesterServiceServer<IngesterRpc> {
-    IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(bytes_max)
+/// Builds the ingester's gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It refuses messages larger than
+/// `message_bytes_max`.
+pub fn ingester_service(ingester: Arc<dyn IngesterApi>, message_bytes_max: usize) -> IngesterServiceServer<IngesterRpc> {
+    IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(message_bytes_max)
 }
 
 fn outcome(outcome: Result<(), StatusError>) -> v1::Outcome {

@@ -79,7 +79,7 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
         };
         if !value.is_empty() && label.parse(value.as_bytes()).is_none() {
             return Err(StatusError::invalid_argument(format!(
-                "invalid {name} {value:?} in the selector: as in {field}, it must be {digits} hex characters and not zero"
+                "invalid {name} {value:?} in the selector: the id must be {digits} hex characters and not zero, like the ids in the request field {field}"
             )));
         }
     }

@@ -37,7 +37,8 @@ pub(crate) struct FunctionSeriesInput {
 }
 
 impl Checker<'_> {
-    /// Validates a request for time series of functions. The checks are those of a time series, followed by the check of the functions.
+    /// Validates a request for one time series per function. It runs the same checks as for an ordinary time series, and then checks the
+    /// function names or their regular expression.
     pub(crate) fn function_series(
         &self,
         input: &FunctionSeriesInput,
@@ -76,7 +77,8 @@ pub(crate) struct FunctionIndexInput {
 }
 
 impl Checker<'_> {
-    /// Validates a function search. The checks are those of a label query, followed by the profile type and the search term.
+    /// Validates a search for functions by name. It first checks the time range and the selector, as for a query of labels. Then it checks
+    /// the profile type and the search term.
     pub(crate) fn function_index(
         &self,
         input: &FunctionIndexInput,

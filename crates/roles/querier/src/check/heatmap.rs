@@ -26,7 +26,8 @@ pub(crate) struct HeatmapInput {
 /// A validated heatmap request.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedHeatmap {
-    /// The query for ingesters and store-gateways. Its field `labels` is true if and only if the request asks for exemplars.
+    /// The query that is sent to ingesters and store-gateways. Its field `labels` is true exactly if the request asks for exemplars, which
+    /// are references to single profiles or spans.
     pub(crate) query: HeatmapQuery,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
@@ -37,10 +38,10 @@ impl Checker<'_> {
     pub(crate) fn heatmap(&self, input: &HeatmapInput) -> Result<Option<CheckedHeatmap>, StatusError> {
         let step_ms = step_ms(input.step)?;
         if input.limit < 0 {
-            return Err(StatusError::invalid_argument("limit must not be negative"));
+            return Err(StatusError::invalid_argument("limit must not be negative: it is the maximum number of series in the heatmap"));
         }
         if input.start >= input.end {
-            return Err(StatusError::invalid_argument("start must be before end"));
+            return Err(StatusError::invalid_argument("start must be before end in the time range of a heatmap"));
         }
         let checker =
             Checker { limits: &self.limits.for_single_profiles(), now: self.now, sums: &HourlySums::default() };
@@ -59,8 +60,8 @@ fn dot_kind(number: i32) -> Result<HeatmapDotKind, StatusError> {
     match number {
         1 => Ok(HeatmapDotKind::Profile),
         2 => Ok(HeatmapDotKind::Span),
-        0 => Err(StatusError::invalid_argument("query_type is required: individual or span")),
-        other => Err(StatusError::invalid_argument(format!("unknown heatmap query type {other}"))),
+        0 => Err(StatusError::invalid_argument("query_type is required: individual (a heatmap of single profiles) or span (a heatmap of spans)")),
+        other => Err(StatusError::invalid_argument(format!("unknown heatmap query type {other}: set query_type to individual or span"))),
     }
 }
 
@@ -69,11 +70,11 @@ fn wants_exemplars(number: i32, kind: HeatmapDotKind) -> Result<bool, StatusErro
         (0 | 1, _) => Ok(false),
         (2, HeatmapDotKind::Profile) | (3, HeatmapDotKind::Span) => Ok(true),
         (2, HeatmapDotKind::Span) => {
-            Err(StatusError::invalid_argument("individual exemplars are only available for individual heatmaps"))
+            Err(StatusError::invalid_argument("individual exemplars are only available for individual heatmaps: set exemplar_type and query_type both to individual, or both to span"))
         }
         (3, HeatmapDotKind::Profile) => {
-            Err(StatusError::invalid_argument("span exemplars are only available for span heatmaps"))
+            Err(StatusError::invalid_argument("span exemplars are only available for span heatmaps: set exemplar_type and query_type both to span, or both to individual"))
         }
-        (other, _) => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}"))),
+        (other, _) => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}: set exemplar_type to none, individual or span"))),
     }
 }
