@@ -27,7 +27,8 @@ const PACKAGES: &[&str] = &[
 ];
 
 fn main() -> Result<()> {
-    // Read at run time, not with `env!`, because checkouts that share a target folder also share this compiled script.
+    // Read `CARGO_MANIFEST_DIR` at run time and not with `env!`. Several checkouts may share one target folder, and so one compiled copy of
+    // this script.
     let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../../proto");
     println!("cargo:rerun-if-changed={}", root.display());
     let out = PathBuf::from(std::env::var("OUT_DIR")?);

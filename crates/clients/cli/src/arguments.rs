@@ -27,7 +27,7 @@ impl SeriesArgs {
     }
 }
 
-/// Parses a number of rows. 0 is rejected, because the output would look as if nothing had been found.
+/// Parses the value of a flag that sets how many rows to show. 0 is rejected, because the output would look as if nothing had been found.
 pub(crate) fn rows(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|rows| *rows > 0).ok_or_else(|| "expected a whole number of at least 1".to_owned())
 }

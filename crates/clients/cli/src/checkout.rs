@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use flamelake_analysis::report::LineRow;
 use flamelake_config::read_text;
 
-/// Number of lines to search for a function's declaration, from the start line in the profile. Decorators and
-/// attributes can precede the declaration.
+/// Number of source lines to search for a function's declaration. The search begins at the start line that the profile states, which may be
+/// a decorator or attribute above the declaration.
 const DECLARATION_LINES: usize = 4;
 /// Maximum number of folders to search for the source file of a JVM class.
 const FOLDERS_MAX: usize = 100_000;
 
-/// Reads the source file of `function` and returns its lines. `rows` are the function's costs per line, which name the file. The error is a
-/// sentence that tells the user why the source cannot be shown.
+/// Reads the source file of `function` and returns its lines. `rows` holds the function's cost for each source line, and also the name of
+/// the file. The error is a sentence that tells the user why the source cannot be shown.
 pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Result<Vec<String>, String> {
     let class = class_path(function);
     let Some(last) = rows.last().filter(|row| row.place.line > 0 && (!row.place.file.is_empty() || class.is_some()))

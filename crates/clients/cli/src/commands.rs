@@ -54,11 +54,11 @@ enum Command {
     Scrape(scrape::Scrape),
     /// Copy the profiles of another server that supports the Pyroscope API.
     Import(import::Import),
-    /// Show what stands out in a service, in all kinds of profiles: flamelake overview shop
+    /// Summarise all profile types of a service, and its problems: flamelake overview shop
     Overview(overview::Overview),
     /// Show where a request spent its time, in all services: flamelake trace TRACE_ID
     Trace(overview::Trace),
-    /// List regressions, leaks, outliers and known waste, the most urgent first.
+    /// List regressions, leaks, outliers and known inefficiencies, the most urgent first.
     Findings(findings::Findings),
     /// Show whether a release costs more than the version before it: flamelake release shop 1.4.2 --wait
     Release(release::Release),
@@ -68,7 +68,7 @@ enum Command {
     Flamegraph(query::TopLevel<flamegraph::Flamegraph>),
     /// Show the callers of a function: flamelake callers shop json.Marshal
     Callers(query::TopLevel<callers::Callers>),
-    /// Show the source of a function with the cost of each line: flamelake list shop main.search
+    /// Show a function's source code with the cost of each line: flamelake list shop main.search
     List(query::TopLevel<list::List>),
     /// Query what is stored: profile types, labels, series, functions and merged profiles.
     Query(query::Query),
@@ -78,7 +78,7 @@ enum Command {
     Gate(Box<gate::Gate>),
     /// Open the web UI on files or running Go programs, with a temporary server that ends with Ctrl-C.
     Ui(ui::Ui),
-    /// Answer a coding assistant over standard input and output (Model Context Protocol), from a server or from files.
+    /// Let a coding assistant query a server or profile files (Model Context Protocol on standard input and output).
     Mcp(mcp::Mcp),
     /// Show the functions that cost most at the moment, refreshed continuously.
     Watch(watch::Watch),
@@ -92,7 +92,7 @@ enum Command {
     /// Print completion candidates. Called by the shell completion scripts.
     #[command(hide = true)]
     Complete(complete::Complete),
-    /// Upload symbols of native programs, or source maps, which give frames their function names.
+    /// Upload debug symbols or JavaScript source maps, so that stack frames get function names.
     #[command(subcommand)]
     Debuginfo(debuginfo::Debuginfo),
     /// Show the members of the cluster.
@@ -124,9 +124,10 @@ impl CliCommand {
         Self::command().find_subcommand("admin").is_some_and(|admin| admin.find_subcommand(name).is_some())
     }
 
-    /// Runs the command. The future is boxed, because a crate that awaits an `async fn` compiles all of it again.
-    pub fn run(self, server: ServerCommandBuilder) -> LocalBoxFuture<'static, anyhow::Result<()>> {
-        Box::pin(self.command.run(server))
+    /// Runs the command. The future is boxed to save compile time: a crate that awaits a plain `async fn` compiles the whole function
+    /// again.
+    pub fn run(self, build_server_command: ServerCommandBuilder) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(self.command.run(build_server_command))
     }
 }
 

@@ -11,7 +11,7 @@ pub enum ExitError {
     /// An argument is invalid.
     #[error("{0}")]
     Usage(String),
-    /// Nothing was found, or the server has not decided whether a release has a regression.
+    /// A query found nothing, or a check such as `flamelake release` could not decide whether there is a regression.
     #[error("{0}")]
     Empty(String),
     /// The check of `--fail-over` failed, or a release has a regression.

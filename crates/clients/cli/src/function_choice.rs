@@ -57,7 +57,7 @@ async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyho
         show_notes(&report, false);
         ensure!(report.total.profiles > 0, ExitError::Empty(explain_empty(queries).await));
         bail!(ExitError::Empty(format!(
-            "nothing found: no function of {} has a name with {text:?} from {}",
+            "nothing found: no function of {} has a name that contains {text:?}, in the profiles from {}",
             queries.selector,
             show_range([report.from_ms, report.until_ms])
         )));

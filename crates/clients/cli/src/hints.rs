@@ -31,8 +31,9 @@ pub(crate) fn show_warnings(client: &Client) {
     client.warnings().iter().for_each(|text| print_to_stderr(&format!("note: {text}")));
 }
 
-/// Creates a [`QueryClient`], and prints a warning if it has shortened the time range. It does that when a range must be split and starts
-/// earlier than the server allows. The server then never sees the original range, so it cannot warn.
+/// Creates a [`QueryClient`], and prints a warning if that client has shortened the time range. The client shortens a range that needs
+/// several requests and starts earlier than the server allows. The server never sees the original range, so it cannot send the warning
+/// itself.
 pub(crate) async fn open_queries(
     client: Client,
     selector: String,
@@ -40,7 +41,8 @@ pub(crate) async fn open_queries(
     range: [i64; 2],
 ) -> QueryClient {
     let queries = QueryClient::new(client, selector, wanted_type, range).await;
-    // The client cuts one extra minute off the start of the range to allow for clock skew. Warn only if clearly more than that was cut.
+    // Warn only if more than two minutes were cut from the range. The client itself cuts one minute more than the server requires, to allow
+    // for clock skew.
     if let Some(lookback) = queries.limits().max_lookback_text().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS)
     {
         print_to_stderr(&format!(

@@ -30,7 +30,7 @@ const QUOTED_BYTES_MAX: usize = 200;
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Profiled program")]
 pub(crate) struct Credentials {
-    /// Bearer token for the profiled program. Prefer the variable: other users can see command lines.
+    /// Bearer token for the profiled program. Prefer the environment variable, because other users of this machine can see command lines.
     #[arg(long, env = "FLAMELAKE_TARGET_TOKEN", hide_env_values = true, value_parser = secret, value_name = "TOKEN")]
     pub(crate) target_token: Option<Secret>,
     /// File that contains the bearer token for the profiled program.
@@ -50,19 +50,19 @@ pub(crate) struct Credentials {
 /// Why a program did not return a profile. Each message is printed after the program's address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
-    #[error("cannot be reached: {0}")]
+    #[error("the program cannot be reached: {0}")]
     Down(String),
-    #[error("did not answer within {0}")]
+    #[error("the program did not answer within {0}")]
     Slow(String),
-    #[error("has no profile at this path ({0})")]
+    #[error("the program has no profile at this path ({0})")]
     Missing(String),
-    #[error("refused the request ({0}): specify its token with --target-token-file, or in the file of targets")]
+    #[error("the program refused the request ({0}): specify its token with --target-token-file, or in the file of targets")]
     Denied(StatusCode),
     /// A Go program can take only one CPU profile at a time.
-    #[error("is already being profiled by another tool")]
+    #[error("the program is already being profiled by another tool")]
     Busy,
     /// Before Go 1.23, a CPU profile must be shorter than the server's `WriteTimeout`.
-    #[error("refuses a CPU profile of this length, because of its WriteTimeout or the timeout of a proxy")]
+    #[error("the program refuses a CPU profile of this length, because of its WriteTimeout or the timeout of a proxy")]
     TooLong,
     #[error("{0}")]
     Failed(String),
@@ -154,8 +154,8 @@ impl Endpoint {
         if is_name { name.to_owned() } else { self.instance() }
     }
 
-    /// Fetches a path with the query parameters of the user's URL. `seconds` replaces the parameter of that name, and
-    /// `debug` is kept only if `keeps_debug` is set.
+    /// Fetches a path from the profiled program, with the query parameters of the URL that the user gave. The argument `seconds` replaces
+    /// the query parameter `seconds`. The query parameter `debug` is removed unless `keeps_debug` is true.
     pub(crate) async fn fetch(&self, path: &str, seconds: Option<u64>, keeps_debug: bool) -> Result<Bytes, FetchError> {
         let mut url = self.url.clone();
         url.set_path(path);
@@ -165,7 +165,7 @@ impl Endpoint {
         let target = url[..Position::AfterQuery].trim_end_matches('?');
         let mut request = self.client.get(target).timeout(timeout);
         if let Some(token) = self.token().map_err(|error| {
-            FetchError::Failed(format!("was not contacted, because its token cannot be read: {error:#}"))
+            FetchError::Failed(format!("the program was not contacted, because its token cannot be read: {error:#}"))
         })? {
             request = request.bearer_auth(token.expose());
         }
@@ -175,7 +175,7 @@ impl Endpoint {
         };
         let mut response = request.send().await.map_err(failure)?;
         let body = read_at_most(&mut response, RESPONSE_BYTES_MAX).await.map_err(failure)?;
-        let body = body.ok_or_else(|| FetchError::Failed(format!("sent more than {RESPONSE_BYTES_MAX} bytes")))?;
+        let body = body.ok_or_else(|| FetchError::Failed(format!("the program sent more than {RESPONSE_BYTES_MAX} bytes, which is the size limit of a profile")))?;
         if response.status().is_success() { Ok(body.into()) } else { Err(refusal(response.status(), &body)) }
     }
 }

@@ -30,12 +30,12 @@ pub(crate) fn save(url: &str, session: Option<String>) -> anyhow::Result<PathBuf
     let mut sessions = read(&file);
     sessions.remove(url);
     sessions.extend(session.map(|session| (url.to_owned(), session)));
-    let folder = file.parent().context("the session file's path has no parent folder")?;
+    let folder = file.parent().context("internal error: the session file's path has no parent folder")?;
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     let new = file.with_extension("new");
     let mut options = std::fs::OpenOptions::new();
     let mut text = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     text.write_all(serde_json::to_string_pretty(&sessions)?.as_bytes())?;
-    std::fs::rename(&new, &file).with_context(|| format!("write {}", file.display()))?;
+    std::fs::rename(&new, &file).with_context(|| format!("cannot write {}", file.display()))?;
     Ok(file)
 }

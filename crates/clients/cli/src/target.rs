@@ -21,7 +21,8 @@ pub(crate) struct Target {
     /// Tenant. Required if multi-tenancy is on.
     #[arg(long, global = true, env = "FLAMELAKE_TENANT")]
     pub(crate) tenant: Option<String>,
-    /// Request token. Required if the server has auth.tokens-file. Prefer the variable: other users can see command lines.
+    /// Request token. Required if the server has auth.tokens-file. Prefer the environment variable, because other users of this machine can
+    /// see command lines.
     #[arg(long, global = true, env = "FLAMELAKE_TOKEN", hide_env_values = true, value_parser = secret)]
     pub(crate) token: Option<Secret>,
     /// File that contains the request token, for example a mounted secret.
@@ -47,7 +48,7 @@ pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
     let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
     let text = trim_blank_lines(&text);
-    ensure!(!text.is_empty(), "{flag} {}: the file is empty", file.display());
+    ensure!(!text.is_empty(), "{flag} {}: the file is empty, but it must contain the token or password", file.display());
     Ok(Some(Secret::new(text)))
 }
 

@@ -34,8 +34,8 @@ pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i6
 }
 
 /// Formats Unix milliseconds in UTC: `2026-11-22 15:00:00`.
-pub fn format_utc(ms: i64) -> String {
-    Zone::UTC.show(ms)
+pub fn format_utc(unix_ms: i64) -> String {
+    Zone::UTC.show(unix_ms)
 }
 
 /// Formats a range in the local zone: `2026-11-22 15:00:00 to 16:00:00 UTC`.
@@ -61,7 +61,7 @@ impl Zone {
         })
     }
 
-    /// Converts Unix time to local wall-clock time, counted as if it were UTC.
+    /// Adds the zone's UTC offset to a time in Unix milliseconds. Formatting the result as UTC then gives the local date and time.
     fn to_wall_time(self, ms: i64) -> i64 {
         ms.saturating_add((self.0)(ms))
     }

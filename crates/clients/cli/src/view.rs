@@ -72,7 +72,7 @@ impl View {
         Ok(report)
     }
 
-    /// Prints a report as [`Self::format_utc`] does, followed by the server's notes. If profiles were found but have no samples, the result
+    /// Prints a report as [`Self::show`] does, followed by the server's notes. If profiles were found but have no samples, the result
     /// counts as zero cost and not as empty.
     pub(crate) async fn show_report(
         &self,
@@ -88,8 +88,8 @@ impl View {
             None if has_profiles => print_drawn(&table())?,
             None => {}
         }
-        // Print the note about omitted rows only for JSON and CSV without `--rows`. A table has its own line for omitted rows, and a user
-        // who sets `--rows` expects rows to be omitted.
+        // Print the server's note about omitted rows only for JSON and CSV without `--rows`. A table already says how many rows it omits,
+        // and a user who sets `--rows` expects rows to be omitted.
         show_notes(report, self.format != Format::Table && request.limit == Some(TABLE_ROWS_MAX));
         if has_profiles
             && report.total.sum == 0

@@ -39,25 +39,26 @@ pub async fn compare(
     Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
 }
 
-/// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, a term is added
-/// that keeps the garbage collector too. Otherwise its cost would be hidden, or charged to the functions that it interrupts.
+/// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, this adds a term
+/// that keeps the garbage collector visible. Otherwise the collector's cost would be hidden, or charged to the functions that it
+/// interrupts.
 pub fn format_filter_for_comparison(filter: &StackFilter) -> String {
     let collectors = filter.is_own_only.then(|| format_filter_term("as_own", &RuntimeWork::garbage_collector_regex()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()
 }
 
 impl Client {
-    /// Sends one request to `/api/v1/compare`. `sides` holds the baseline and then the candidate. Each has a label selector and a list of
+    /// Sends one request to `/api/v1/compare`. `selectors_and_ranges_ms` holds the baseline and then the candidate. Each has a label selector and a list of
     /// time ranges in ascending order.
     #[boxed]
     pub async fn compare(
         &self,
         profile_type: &str,
-        sides: [(&str, &[[i64; 2]]); 2],
-        stacks: &str,
+        selectors_and_ranges_ms: [(&str, &[[i64; 2]]); 2],
+        stack_filter: &str,
         options: &CompareOptions,
     ) -> Result<Comparison, CallError> {
-        let [baseline, candidate] = sides.map(|(selector, ranges)| side(selector, ranges));
+        let [baseline, candidate] = selectors_and_ranges_ms.map(|(selector, ranges)| side(selector, ranges));
         let CompareOptions { by, confidence, change_min, limit, same_load, all_functions } = *options;
         let body = json!(CompareRequest {
             profile_type: profile_type.to_owned(),
@@ -69,7 +70,7 @@ impl Client {
             limit: Some(limit),
             same_load,
             all_functions,
-            stacks: stacks.to_owned(),
+            stacks: stack_filter.to_owned(),
         });
         let response =
             self.send(Method::POST, "api/v1/compare", &[("content-type", JSON_TYPE)], body.to_string().into()).await?;

@@ -47,7 +47,8 @@ impl Client {
     /// Makes the server analyse the profiles since `from_ms` for findings, and waits until it is done.
     #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
-        // The server infers the unit of a timestamp from its length, so raise `from_ms` to at least 13 digits.
+        // The server recognises a timestamp as milliseconds by its 13 digits. So a smaller `from_ms` is raised to the smallest 13-digit
+        // value.
         let service = service.to_owned();
         let from = from_ms.max(1_000_000_000_000).to_string();
         self.fetch_findings(Method::POST, "findings/refresh", FindingParameters { service, from, ..Default::default() })
@@ -55,9 +56,9 @@ impl Client {
     }
 
     /// Dismisses a finding, or restores a dismissed one.
-    pub async fn set_dismissed(&self, id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
+    pub async fn set_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
         let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
-        self.fetch_findings(Method::POST, route, FindingParameters { id: id.to_owned(), ..Default::default() }).await
+        self.fetch_findings(Method::POST, route, FindingParameters { id: finding_id.to_owned(), ..Default::default() }).await
     }
 
     /// Lists the releases of a service. With a version, the list has exactly that release.

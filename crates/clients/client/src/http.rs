@@ -46,8 +46,8 @@ enum Transport {
 struct Warnings {
     range_cut: OnceLock<String>,
     partial: OnceLock<String>,
-    /// Whether to also record the warning headers of `/api/v1/readings`. False by default, because the response body of that route repeats
-    /// them as notes.
+    /// Whether to also record the warning headers in responses of `/api/v1/readings`. False by default, because the body of those responses
+    /// already contains the same warnings.
     includes_reports: bool,
 }
 
@@ -73,8 +73,8 @@ impl Client {
         Self { basic: Some((user, password)), ..self }
     }
 
-    /// Returns a client that collects the server's warnings separately from its clones, starting with none. It also collects the warnings
-    /// of `/api/v1/readings`, which are otherwise ignored.
+    /// Returns a client with its own empty list of server warnings, which the existing clones do not share. Unlike other clients, it also
+    /// records the warnings of `/api/v1/readings`.
     pub fn with_separate_warnings(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
@@ -191,7 +191,7 @@ impl Client {
                     .context("the query is too long for a URL: shorten its selector or filter")?;
                 let (parts, body) = routes.clone().oneshot(request).await?.into_parts();
                 let body = axum::body::to_bytes(body, IN_PROCESS_BYTES_MAX).await;
-                Response::from_parts(parts, body.context("the answer is too large: narrow the query")?)
+                Response::from_parts(parts, body.context("the query result is too large: select fewer series or a shorter time range")?)
             }
         };
         let Warnings { range_cut, partial, includes_reports } = &*self.warnings;
@@ -264,8 +264,8 @@ pub(crate) fn content_type(response: &Response<Bytes>) -> &[u8] {
     response.headers().get(header::CONTENT_TYPE).map_or(&[], header::HeaderValue::as_bytes)
 }
 
-/// Whether a response is JSON. A 404 in JSON means that an object was not found, and any other 404 that the route does
-/// not exist.
+/// Whether a response has the content type JSON. This tells two kinds of 404 apart. With JSON, the requested object was not found; without
+/// JSON, the route does not exist.
 pub fn is_json(response: &Response<Bytes>) -> bool {
     content_type(response).starts_with(JSON_TYPE.as_bytes())
 }

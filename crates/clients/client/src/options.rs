@@ -42,7 +42,7 @@ impl ClientOptions {
         let identity = self.tls_cert.as_ref().map(|file| identity(file, self.tls_key.as_deref())).transpose()?;
         let ca_file = self.tls_ca.as_deref();
         let read = || Certificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref());
-        // The client certificate was already validated, so an error here must come from the CA file.
+        // Blame any error on the file of `--tls-ca`, because the client certificate has already been validated.
         options.certificates =
             read().with_context(|| format!("--tls-ca {}", ca_file.unwrap_or_else(|| Path::new("")).display()))?;
         options.needs_tls = self.url.starts_with("https:");

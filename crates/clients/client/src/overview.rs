@@ -17,21 +17,21 @@ use crate::{CallError, Client};
 impl Client {
     /// Fetches the overview of a service. The selector must name exactly one service.
     #[boxed]
-    pub async fn overview(&self, selector: &str, range: [i64; 2]) -> Result<Overview, CallError> {
-        self.fetch_in_range("overview", &[("query", selector)], range).await
+    pub async fn overview(&self, selector: &str, range_ms: [i64; 2]) -> Result<Overview, CallError> {
+        self.fetch_in_range("overview", &[("query", selector)], range_ms).await
     }
 
     /// Looks for a trace id, a span id or a `traceparent` in the services of a selector.
     #[boxed]
-    pub async fn find_trace(&self, id: &str, selector: &str, range: [i64; 2]) -> Result<TraceReport, CallError> {
-        self.fetch_in_range("traces", &[("id", id), ("query", selector)], range).await
+    pub async fn find_trace(&self, trace_or_span_id: &str, selector: &str, range_ms: [i64; 2]) -> Result<TraceReport, CallError> {
+        self.fetch_in_range("traces", &[("id", trace_or_span_id), ("query", selector)], range_ms).await
     }
 
     /// Asks the server why a query found nothing. Returns `None` if the request fails or the server has no explanation.
     #[boxed]
-    pub async fn fetch_empty_reason(&self, kind: &str, selector: &str, range: [i64; 2]) -> Option<EmptyReason> {
-        let query = format!("{kind}{selector}");
-        let found: EmptyReason = self.fetch_in_range("readings/why-empty", &[("query", &query)], range).await.ok()?;
+    pub async fn fetch_empty_reason(&self, profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Option<EmptyReason> {
+        let query = format!("{profile_type}{selector}");
+        let found: EmptyReason = self.fetch_in_range("readings/why-empty", &[("query", &query)], range_ms).await.ok()?;
         (!found.reason.is_empty()).then_some(found)
     }
 
@@ -55,15 +55,15 @@ impl Client {
     }
 }
 
-/// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `to`.
-pub fn format_command_line(to: &Destination) -> String {
-    let mut words = vec!["flamelake", if to.baseline.is_empty() { "top" } else { "diff" }];
-    words.extend([&to.service, &to.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
-    let [from, until] = [to.from_ms / 1000, (to.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
+/// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `profiles`.
+pub fn format_command_line(profiles: &Destination) -> String {
+    let mut words = vec!["flamelake", if profiles.baseline.is_empty() { "top" } else { "diff" }];
+    words.extend([&profiles.service, &profiles.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
+    let [from, until] = [profiles.from_ms / 1000, (profiles.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
     let flags = [
-        ("--against", &to.baseline),
-        ("-t", &to.kind),
-        ("--stacks", &to.stacks),
+        ("--against", &profiles.baseline),
+        ("-t", &profiles.kind),
+        ("--stacks", &profiles.stacks),
         ("--from", &from),
         ("--until", &until),
     ];
@@ -75,12 +75,12 @@ pub fn format_command_line(to: &Destination) -> String {
 
 /// Formats the reason for an empty result, with a command for each suggested alternative. `escape` is applied to
 /// untrusted text to keep it on one line.
-pub fn format_empty_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
-    let steps = found
+pub fn format_empty_reason(reason: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
+    let steps = reason
         .steps
         .iter()
         .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_command_line(&step.to))));
-    escape(&found.text) + &String::from_iter(steps)
+    escape(&reason.text) + &String::from_iter(steps)
 }
 
 /// Whether a selector filters by trace ID or span ID. These filters apply to samples, so such a query can count profiles and still find no

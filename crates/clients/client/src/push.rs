@@ -41,7 +41,7 @@ impl PushClient {
         // The URL appears in error messages, so a password in it would end up in the server logs.
         anyhow::ensure!(
             mask_url_credentials(url) == url,
-            "self-profiling.push-url holds a password: use self-profiling.push-token"
+            "self-profiling.push-url holds a password, which would appear in the server logs: use self-profiling.push-token instead"
         );
         let options = ClientOptions {
             url: url.to_owned(),

@@ -46,8 +46,8 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The time range in Unix milliseconds, both ends included. If the range needs several requests, the part that is older than the server
-    /// allows for queries has been removed.
+    /// The time range in Unix milliseconds, both ends included. If the range is so long that it needs several requests, its start has been
+    /// moved to the oldest time that the server allows.
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
@@ -62,10 +62,10 @@ impl QueryClient {
     /// Creates a query client. For ranges longer than an hour, this fetches the tenant's limits, to know whether to
     /// split the range.
     #[boxed]
-    pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
+    pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range_ms: [i64; 2]) -> Self {
         // Fetch the limits only for ranges longer than an hour. If the server's maximum query length is even shorter, the query itself
         // fails with an explanation.
-        let limits = if range[1].saturating_sub(range[0]) > HOUR_MS {
+        let limits = if range_ms[1].saturating_sub(range_ms[0]) > HOUR_MS {
             fetch_limits(&client).await
         } else {
             TimeRangeLimits::default()
@@ -74,7 +74,7 @@ impl QueryClient {
             client,
             selector,
             wanted_type,
-            range: limits.within_lookback(range, now_ms()),
+            range: limits.within_lookback(range_ms, now_ms()),
             stacks: StackFilter::default(),
             limits,
         }
@@ -86,10 +86,10 @@ impl QueryClient {
         Self { stacks, ..self }
     }
 
-    /// Returns a client that selects all series and profile types in another time range. It reuses the server limits that were already
-    /// fetched, and does not shorten `range` to fit them.
-    pub fn for_all_series(&self, range: [i64; 2]) -> Self {
-        Self { selector: "{}".to_owned(), wanted_type: None, range, ..self.clone() }
+    /// Returns a client that selects all series and profile types in the time range `range_ms`. It reuses the server limits that this client
+    /// has fetched, but does not shorten `range_ms` to fit them.
+    pub fn for_all_series(&self, range_ms: [i64; 2]) -> Self {
+        Self { selector: "{}".to_owned(), wanted_type: None, range: range_ms, ..self.clone() }
     }
 
     /// The underlying HTTP client.
@@ -97,7 +97,8 @@ impl QueryClient {
         &self.client
     }
 
-    /// The server's limits on the time range of a query. They are unset for a range of up to an hour, because they were not fetched.
+    /// The server's limits on the time range of a query. They are fetched only if this client's range is longer than an hour, and are
+    /// otherwise unset.
     pub fn limits(&self) -> &TimeRangeLimits {
         &self.limits
     }
@@ -147,8 +148,9 @@ impl QueryClient {
         })
     }
 
-    /// Returns the IDs of the stored profile types that `wanted_type` refers to. There can be several if they measure the same thing. The
-    /// default is CPU time, or the only measurement that exists. The list is empty if no profiles are selected.
+    /// Returns the IDs of the stored profile types that `wanted_type` refers to. There are several if different types measure the same
+    /// thing. Without `wanted_type`, the result is CPU time, or the only measurement that the profiles have. The list is empty if no
+    /// profiles are selected.
     #[boxed]
     pub async fn resolve_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
@@ -160,8 +162,8 @@ impl QueryClient {
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
             Err(kinds) => several_types(name, &kinds.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
         };
-        // Ask the server for a better explanation: the type may exist with other labels, or the service's SDK may not
-        // be configured to send it.
+        // Ask the server why no profiles of this type were found. For example, only series with other labels may have the type, or the
+        // service's SDK may not be configured to send it.
         let escape = |text: &str| text.replace(char::is_control, " ");
         Err(UsageError(match self.client.fetch_empty_reason(name, &self.selector, self.range).await {
             Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
@@ -234,8 +236,8 @@ impl QueryClient {
             .context("internal error: splitting the time range produced no requests")
     }
 
-    /// Returns the selector, narrowed to the wanted profile type, for requests that list labels or series. Returns `None` if a type is
-    /// wanted but no profiles are selected.
+    /// Returns the label selector with an added matcher for the profile type in `wanted_type`. It is for requests that list labels or
+    /// series. Returns `None` if `wanted_type` is set but the selector matches no profiles.
     async fn typed_selector(&self) -> anyhow::Result<Option<String>> {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
@@ -260,11 +262,11 @@ impl QueryClient {
 
     /// Lists the values of a label in the selected series.
     #[boxed]
-    pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
+    pub async fn label_values(&self, label_name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
         for [start, end] in self.split_time_range()? {
-            let request = LabelValuesRequest { name: name.to_owned(), matchers: vec![selector.clone()], start, end };
+            let request = LabelValuesRequest { name: label_name.to_owned(), matchers: vec![selector.clone()], start, end };
             let answer: LabelValuesResponse =
                 self.client.call(&format!("{QUERIER_SERVICE}/LabelValues"), &request).await?;
             values.extend(answer.names);
@@ -284,13 +286,13 @@ impl QueryClient {
         Ok(all.into_values().collect())
     }
 
-    /// Returns the average of a state type, such as memory in use, through Pyroscope's `SelectSeries`. This is the
-    /// fallback for servers without `/api/v1/readings`.
+    /// Returns the average over the time range of a profile type that measures a current level, such as memory in use. It uses Pyroscope's
+    /// `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
     #[boxed]
     pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
-        // Request a single point at the end of the range. A point covers the `step` seconds before it, both ends included, so this point
-        // covers exactly the range.
+        // Request a single data point at the end of the range, with `step` set to the length of the range. A point covers the `step`
+        // seconds before it, both ends included, so this point covers exactly the range.
         let request = SelectSeriesRequest {
             profile_type_id: profile_type.to_owned(),
             label_selector: self.selector.clone(),
@@ -307,11 +309,11 @@ impl QueryClient {
 
     /// Finds functions by name, with the services that run them.
     #[boxed]
-    pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionList> {
+    pub async fn functions(&self, name_pattern: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionList> {
         let types = if self.wanted_type.is_some() { self.resolve_profile_types().await? } else { Vec::new() };
         let mut found = FunctionList::default();
         for range in self.split_time_range()? {
-            let search = FunctionSearch { text, is_regex, limit, selector: &self.selector, range };
+            let search = FunctionSearch { text: name_pattern, is_regex, limit, selector: &self.selector, range };
             found.merge(self.client.functions(&search, &types).await?);
         }
         Ok(found)
@@ -401,12 +403,12 @@ impl QueryClient {
 }
 
 impl Client {
-    /// Lists the distinct combinations of values of some labels, or of all labels if `names` is empty.
+    /// Lists the distinct combinations of values of some labels, or of all labels if `wanted_label_names` is empty.
     #[boxed]
-    pub async fn series(&self, selector: &str, names: &[&str], range: [i64; 2]) -> Result<Vec<Labels>, CallError> {
-        let label_names = names.iter().map(|name| (*name).to_owned()).collect();
+    pub async fn series(&self, selector: &str, wanted_label_names: &[&str], range_ms: [i64; 2]) -> Result<Vec<Labels>, CallError> {
+        let label_names = wanted_label_names.iter().map(|name| (*name).to_owned()).collect();
         let request =
-            SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range[0], end: range[1] };
+            SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range_ms[0], end: range_ms[1] };
         Ok(self.call::<SeriesResponse>(&format!("{QUERIER_SERVICE}/Series"), &request).await?.labels_set)
     }
 }

@@ -28,7 +28,7 @@ pub struct ReadingsRequest {
     pub selector: String,
     /// The time range in Unix milliseconds, both ends included.
     pub range: [i64; 2],
-    /// The labels whose values form the groups.
+    /// The labels to group the profiles by. Each combination of their values forms one group in the report.
     pub group_by: Vec<String>,
     /// The step length of the time series, in milliseconds.
     pub step_ms: Option<i64>,
@@ -38,7 +38,7 @@ pub struct ReadingsRequest {
     pub by: FunctionValue,
     /// The parts that the report must contain.
     pub include: Vec<Part>,
-    /// The exact names of the functions to list. Callers and callees are those of the first one.
+    /// The exact names of the functions to list. If the report includes callers or callees, they are those of the first function.
     pub functions: Vec<String>,
     /// A regular expression that the whole name of a listed function must match.
     pub regex: Option<String>,
@@ -52,8 +52,8 @@ pub struct ReadingsRequest {
 
 impl ReadingsRequest {
     /// Creates a request for only the total cost of the selected profiles, without tables or time series.
-    pub fn new(profile_type: &str, selector: &str, range: [i64; 2]) -> Self {
-        Self { profile_type: profile_type.to_owned(), selector: selector.to_owned(), range, ..Self::default() }
+    pub fn new(profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Self {
+        Self { profile_type: profile_type.to_owned(), selector: selector.to_owned(), range: range_ms, ..Self::default() }
     }
 
     /// Encodes the body of the POST request.
@@ -77,8 +77,8 @@ impl ReadingsRequest {
     }
 }
 
-/// Formats Unix milliseconds for a request. The server recognises milliseconds by their 13 digits, so earlier times are
-/// raised to the smallest 13-digit value.
+/// Formats Unix milliseconds for a request. The server recognises milliseconds by their 13 digits. So a time before September 2001, which
+/// has fewer digits, is raised to the smallest 13-digit value.
 pub(crate) fn format_time(ms: i64) -> String {
     ms.max(1_000_000_000_000).to_string()
 }

@@ -16,8 +16,8 @@ const NAMED_MAX: usize = 3;
 pub struct RefusedPushes(Vec<RefusalSummary>);
 
 impl RefusedPushes {
-    /// Describes the profiles that were not stored, or returns `None` if all were. If `services` is not empty,
-    /// only pushes of those services or of an unknown service are described. `quote` is applied to untrusted text.
+    /// Describes the pushed profiles that the server did not store, or returns `None` if it stored all. If `services` is not empty, the
+    /// description covers only those services, and pushes whose service is unknown. `quote` is applied to untrusted text.
     pub fn explain(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
         let is_wanted = |name: &String| services.is_empty() || name.is_empty() || services.contains(name);
         let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));

@@ -8,8 +8,8 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
 /// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
-pub fn build_selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
-    let words: Vec<&str> = words.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
+pub fn build_selector<'a>(services_and_matchers: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+    let words: Vec<&str> = services_and_matchers.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
         [] => Ok("{}".to_owned()),
         [one] if is_whole(one) && loose_matchers(one).is_none() => Ok(one.to_owned()),
@@ -25,7 +25,8 @@ fn is_whole(word: &str) -> bool {
     word.ends_with('}') && word.split_once('{').is_some_and(|(name, _)| !name.contains(['=', '~']))
 }
 
-/// Reads matchers in braces that are not a valid selector, such as `{pod=a}`.
+/// Converts a selector with relaxed syntax, such as `{pod=a}` without quotes, to valid label matchers. Returns `None` if the word is
+/// already a valid selector or cannot be converted.
 fn loose_matchers(word: &str) -> Option<String> {
     let inner = word
         .strip_prefix('{')?
@@ -98,14 +99,14 @@ fn end_of_value(text: &str) -> usize {
     text.match_indices([',', ' ']).map(|(at, _)| at).find(ends).unwrap_or(text.len())
 }
 
-/// Adds the matchers of `other` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
-pub fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
+/// Adds the matchers of `overriding_selector` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
+pub fn replace_matchers(selector: &str, overriding_selector: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let own = parse(selector)?;
-    let other = parse(other)?;
-    let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
+    let overriding_selector = parse(overriding_selector)?;
+    let is_replaced = |matcher: &&Matcher| overriding_selector.matchers().iter().any(|one| one.name() == matcher.name());
     let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));
-    Ok(Selector::from_matchers(kept.chain(other.matchers()).cloned().collect()).to_string())
+    Ok(Selector::from_matchers(kept.chain(overriding_selector.matchers()).cloned().collect()).to_string())
 }
 
 /// Lists the services that a selector selects by equality.
@@ -115,7 +116,8 @@ pub fn selected_service_names(selector: &str) -> Vec<String> {
     named.map(|matcher| matcher.value().to_owned()).collect()
 }
 
-/// Lists values that were probably meant as a service but are in the wrong place, as in `shop{pod="a"}` or `service=shop`.
+/// Lists the values in a selector that the user probably meant as `service_name`. For example, it returns `shop` for `shop{pod="a"}` and
+/// for `service=shop`.
 pub fn find_misplaced_service_names(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let is_meant =

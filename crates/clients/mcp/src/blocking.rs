@@ -36,7 +36,7 @@ where
             Ok(output) => return Ok(output),
             Err(pending) => future = pending,
         }
-        // A wake-up during the step is not lost, because `notify_one` stores a permit.
+        // Wait until the future is woken. A wake-up that came while it was being polled is not lost, because `notify_one` stores a permit.
         wakeup.0.notified().await;
     }
 }

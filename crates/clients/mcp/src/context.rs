@@ -16,7 +16,8 @@ const PLACES_MAX: usize = 4_096;
 /// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
 const REPORTS_AT_ONCE: usize = 4;
 
-/// What the MCP tools need to know about the server that they query: how to link to its web UI, and how to treat time ranges.
+/// Settings of the MCP tools that depend on the queried server. They say how to link to its web UI, where time ranges start by default, and
+/// whether to mention gaps in the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataSourceInfo {
     /// Address of the web UI, with a trailing slash.

@@ -1,5 +1,5 @@
-//! Formats a set of profiles that the server suggests looking at (a `Destination`) as the next tool call for the
-//! assistant.
+//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `Destination`, which
+//! selects a set of profiles.
 
 use flamelake_analysis::overview::{Destination, EmptyReason};
 use serde_json::{Map, Value, json};
@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 use crate::quote::escape;
 use crate::times::show;
 
-/// Lists the non-empty arguments of a tool call that selects the profiles described by `to`. The values are not shortened, because the
-/// assistant copies them into its next call.
+/// Lists the arguments of a tool call that selects the suggested profiles `to`, leaving out empty arguments. The values are not shortened,
+/// because the assistant copies them into its next call.
 fn list_arguments(to: &Destination) -> impl Iterator<Item = (&'static str, String)> {
     let texts = [
         ("service", &to.service),
@@ -25,13 +25,13 @@ fn tool_of(to: &Destination) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
-/// Formats a suggested tool call, which would show the profiles described by `to`, as text.
+/// Returns, as text, the MCP tool call that shows the suggested profiles `to`.
 pub(crate) fn write_call(to: &Destination) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
-/// Formats a suggested tool call, which would show the profiles described by `to`, as JSON for MCP's structured content.
+/// Returns, as JSON for MCP's structured content, the tool call that shows the suggested profiles `to`.
 pub(crate) fn call_json(to: &Destination) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })
@@ -43,7 +43,7 @@ pub(crate) fn write_reason(found: &EmptyReason) -> String {
     write_advice(&found.text) + &String::from_iter(steps)
 }
 
-/// Removes the backticks around code from a server's text, and escapes the rest.
+/// Prepares advice from the server for the answer of a tool. It removes the backticks that mark code, and escapes the remaining text.
 pub(crate) fn write_advice(text: &str) -> String {
     escape(&text.replace('`', ""))
 }

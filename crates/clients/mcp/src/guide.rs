@@ -63,7 +63,7 @@ pub(crate) fn prompts() -> Vec<Prompt> {
 pub(crate) fn prompt(name: &str, arguments: Option<&JsonObject>) -> Result<GetPromptResult, String> {
     let argument =
         |name: &str| arguments.and_then(|all| all.get(name)).and_then(Value::as_str).filter(|text| !text.is_empty());
-    let service = quote(argument("service").ok_or("the argument service is missing: the name of the service")?);
+    let service = quote(argument("service").ok_or("the argument service is missing: set it to the name of the service to investigate")?);
     let text = match name {
         WHY_SLOW => {
             let since = quote(argument("since").unwrap_or("now-1h"));
@@ -96,7 +96,7 @@ pub(crate) fn prompt(name: &str, arguments: Option<&JsonObject>) -> Result<GetPr
                  each. Say so if nothing changed beyond chance. Give the links."
             )
         }
-        other => return Err(format!("unknown prompt {other:?}")),
+        other => return Err(format!("unknown prompt {other:?}: the MCP request prompts/list returns the valid names")),
     };
     Ok(GetPromptResult::new(vec![PromptMessage::new_text(Role::User, text)]))
 }

@@ -43,10 +43,10 @@ pub(crate) struct Handler {
 /// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
 pub fn serve_stdio(
     client: Client,
-    site: DataSourceInfo,
+    settings: DataSourceInfo,
     clock: SharedClock,
 ) -> BoxFuture<'static, std::io::Result<()>> {
-    let handler = Handler::new(Backend::Remote(client, site), clock);
+    let handler = Handler::new(Backend::Remote(client, settings), clock);
     // The future is boxed so that calling crates do not compile the protocol code again.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;

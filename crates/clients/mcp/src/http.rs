@@ -19,10 +19,10 @@ use crate::local::LocalRoutes;
 /// Maximum size of a message from an assistant.
 const BODY_BYTES_MAX: usize = 256 * 1024;
 
-/// Builds the route `POST /mcp`. `queries` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are needed
+/// Builds the route `POST /mcp`. `query_routes` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are needed
 /// for links to the web UI.
-pub fn routes(queries: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
-    let backend = Backend::Local(Arc::new(LocalRoutes::new(queries, has_tls, path_prefix)));
+pub fn routes(query_routes: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
+    let backend = Backend::Local(Arc::new(LocalRoutes::new(query_routes, has_tls, path_prefix)));
     let handler = Handler::new(backend, clock);
     // There are no sessions, so any process can handle any request. The HTTP server has already checked the `Host` and
     // `Origin` headers.

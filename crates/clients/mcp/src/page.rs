@@ -92,8 +92,8 @@ impl Page {
         }
     }
 
-    /// Adds a note that `count` rows of the list `name` were omitted, unless `count` is 0. The note is the number
-    /// followed by `sentence`.
+    /// Records that `count` rows of the list `name` were omitted from the answer. It adds a note for the assistant, which consists of
+    /// `count` followed by `sentence`. Does nothing if `count` is 0.
     pub(crate) fn left_out(&mut self, name: &str, count: usize, sentence: &str) {
         if count > 0 {
             self.json_bytes += name.len() + 12;
@@ -111,8 +111,8 @@ impl Page {
         }
     }
 
-    /// Appends, in their original order, the rows that fit into the fraction `part` of the remaining budget. Returns the number of omitted
-    /// rows.
+    /// Appends as many rows as fit, in their original order, and returns the number of omitted rows. `part` is the fraction of the answer's
+    /// remaining size budget that these rows may use.
     pub(crate) fn rows(&mut self, name: &str, rows: Vec<Row>, part: f64) -> usize {
         let room =
             |used: usize| (self.budget.saturating_sub(used + FOOTER_BYTES + self.link.len()) as f64 * part) as usize;
@@ -159,8 +159,8 @@ impl Page {
     }
 }
 
-/// The JSON schema of the structured fields that all tools return. It is brief, because the model reads it once per
-/// tool.
+/// The JSON schema of the structured fields that all tools return. It is kept short, because the language model receives a copy of it for
+/// every tool.
 pub(crate) fn output_schema() -> Map<String, Value> {
     let properties = json!({
         "notes": { "type": "array", "description": "What is left out or partial. Read it first." },

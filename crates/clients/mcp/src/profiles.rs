@@ -18,7 +18,8 @@ pub(crate) struct Profiles {
     pub(crate) stored_types: Vec<String>,
     /// The label selector, in braces.
     pub(crate) selector: String,
-    /// The service name in the selector. Links to the web UI need it apart from the other label matchers, which are in `labels`.
+    /// The name of the selected service. It is stored apart from the other label matchers in `labels`, because links to the web UI have a
+    /// separate parameter for it.
     pub(crate) service: String,
     pub(crate) labels: String,
     /// Start and end in Unix milliseconds.

@@ -13,7 +13,8 @@ const GAP: char = '…';
 
 /// Escapes and shortens a text, and puts it in double quotes.
 pub(crate) fn quote(text: &str) -> String {
-    // Escape quotes by their code point, so that no preceding backslash can make one look like the closing quote.
+    // Write a double quote inside the text as `\u{22}` and not as `\"`. A backslash just before it in the text then cannot turn it into the
+    // closing quote.
     format!("\"{}\"", shorten(&escape(text)).replace('"', "\\u{22}"))
 }
 
@@ -45,7 +46,8 @@ fn shorten(text: &str) -> String {
     text.chars().take(half).chain([GAP]).chain(text.chars().skip(count - half)).collect()
 }
 
-/// Lists the names that a text copied from an answer may stand for, most likely first: with and without its quotes and escapes.
+/// Lists the names that an assistant may mean by a text that it copied from a tool's answer, most likely first. These are the text itself,
+/// and the text without the quotes and escapes that the answer added.
 pub(crate) fn candidate_names(text: &str) -> Vec<String> {
     let bare = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|rest| !rest.is_empty());
     let mut found = vec![text.to_owned()];

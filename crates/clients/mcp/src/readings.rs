@@ -36,9 +36,10 @@ pub(crate) fn reading(value: f64) -> Value {
     json!(if short.abs() >= 1e3 { value.round() } else { short })
 }
 
-/// Adds optional fields to the JSON row of a group. The measure (rate, average or sum) and the unit are added if they differ from those of
-/// the total, `whole`. If the group is an average of several processes, their number and combined value are added. Omitting these fields
-/// elsewhere lets more rows fit.
+/// Adds optional fields to the JSON row of one group of profiles. They are omitted where possible, so that more rows fit into an answer.
+///
+/// - The unit, and whether the cost is a rate, average or sum, are added if they differ from those of the total cost `whole`.
+/// - If the cost is an average over several processes, the number of processes and their combined cost are added.
 pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
     if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
         row["measure"] = json!(group.measure);

@@ -42,7 +42,8 @@ impl SelectionArgs {
         selector(&self.service, &self.labels).map(|(selector, _)| selector)
     }
 
-    /// Converts the arguments to a selector and a time range that cover all profile types. It does not check whether any profiles match.
+    /// Converts the tool's arguments to a label selector and a time range, without restricting the profile type. It does not check whether
+    /// any profiles match.
     pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let range = range([&self.from, &self.until], context.site.from, context.now_ms)?;
         let (selector, labels) = selector(&self.service, &self.labels)?;
@@ -94,15 +95,15 @@ impl FilteredArgs {
     }
 }
 
-/// Narrows a selection to the profile types among `types` that an informal name such as `memory` refers to. The error
-/// lists the valid choices.
+/// Restricts `profiles` to the profile types that a short name such as `memory` refers to. `types` lists the stored types to choose from.
+/// The error lists the valid choices.
 pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ToolError> {
     let name = name.trim();
     let (problem, choices) = match resolve_profile_types(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
             let type_id = match &stored_types[..] {
-                // Send the informal type name, such as `memory`, instead of the type ID. Only then does the server warn that the name led
-                // to allocation profiles.
+                // The name `memory` has resolved to allocation profiles, which the user may not expect. Send that name instead of the type
+                // ID, because only then does the server add a warning about it.
                 _ if warn_if_memory_means_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
                 several if name.is_empty() => group_types_by_measurement(several).remove(0).name,
@@ -145,7 +146,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
     ToolError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))
 }
 
-/// Returns the complete selector, and the label matchers without the service or braces.
+/// Builds a label selector from a service name and further label matchers. Returns the complete selector, and also the matchers alone,
+/// without the service and without braces.
 fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };

@@ -79,7 +79,8 @@ fn describe<Q: ToolCall>() -> Tool {
     let mut schema = schema_for_input::<Q>().map(|schema| (*schema).clone()).unwrap_or_default();
     if let Some(Value::Object(properties)) = schema.get_mut("properties") {
         for property in properties.values_mut().filter_map(Value::as_object_mut) {
-            // These keywords add no information, and the model reads the whole schema with every request.
+            // Remove JSON Schema keywords that tell the language model nothing new. The model reads the whole schema with every request, so
+            // it should be short.
             for noise in ["default", "format", "minimum"] {
                 property.remove(noise);
             }
@@ -143,7 +144,8 @@ impl From<By> for FunctionValue {
     }
 }
 
-/// Caps a requested number at `max`. 0 selects the default.
+/// Returns the value of a numeric tool argument, such as a number of rows: `default` if `asked` is 0, and otherwise `asked` capped at
+/// `max`.
 fn limit(asked: usize, default: usize, max: usize) -> usize {
     if asked == 0 { default } else { asked.min(max) }
 }

@@ -16,7 +16,7 @@ const MERGE_KEY: &str = "<<";
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Node {
     Nothing,
-    /// `written` is the source text, and `value` is its YAML interpretation.
+    /// A single value, such as a number or a string. `written` is its source text, and `value` is its YAML interpretation.
     Scalar {
         written: String,
         value: Value,
@@ -89,7 +89,7 @@ impl Node {
         };
         for source in sources {
             let Self::Map(inherited) = &source else {
-                return Err("`<<` must refer to a block of keys, or to a list of them");
+                return Err("the YAML merge key `<<` must refer to a block of keys, or to a list of them");
             };
             for (key, node) in inherited {
                 if entries.iter().all(|(own, _)| own != key) {
@@ -165,7 +165,7 @@ impl<'de> Visitor<'de> for ShapeVisitor {
         let mut keys = std::collections::HashSet::new();
         while let Some((key, node)) = map.next_entry::<String, Node>()? {
             if !keys.insert(key.clone()) {
-                return Err(A::Error::custom(format!("duplicate entry with key {key:?}")));
+                return Err(A::Error::custom(format!("duplicate entry with key {key:?}: remove one of the two entries")));
             }
             entries.push((key, node));
         }

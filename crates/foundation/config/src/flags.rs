@@ -32,7 +32,8 @@ impl Flags {
                 None => match (rest.next_if(|next| flag_name(next).is_none()), spec) {
                     (Some(value), _) => value.clone(),
                     (None, Some(spec)) => return Err(ConfigError::NoValue { key, expected: spec.kind }),
-                    // The flag is unknown. The later check of keys reports that, with a suggestion.
+                    // The flag is unknown and has no value. Accept it for now: the flags are later checked against the known keys, and that
+                    // error suggests a similar name.
                     (None, None) => String::new(),
                 },
             };

@@ -14,7 +14,8 @@ use crate::{BuiltInRulesPosition, ByteSize, Secret};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
-/// A shorter retention is probably a mistake, such as `6m`, which means six minutes rather than months.
+/// The shortest retention period that is likely to be intended. A shorter one is probably a mistake, such as `6m`, which means six minutes
+/// and not six months.
 pub const RETENTION_PLAUSIBLE_MIN: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -25,9 +26,9 @@ crate::section! {
         /// Maximum rate of uncompressed profile data, in MiB per second. Above it, pushes fail with `resource_exhausted`. 0 = no limit,
         /// which is the default without `auth.multitenancy-enabled`.
         "distributor.ingestion-rate-limit-mb" => pub ingestion_rate_mb: f64 = 4.0,
-        /// Amount of uncompressed profile data that a tenant may send at once, in MiB. A larger request is accepted only after a pause in
-        /// which the tenant sent nothing else, and then counts against the rate limit. Has no effect if
-        /// `distributor.ingestion-rate-limit-mb` is 0.
+        /// Amount of uncompressed profile data that a tenant may send at once, in MiB. A larger request is accepted only if the tenant has
+        /// sent nothing for a while, and it still counts against the rate limit. Has no effect if `distributor.ingestion-rate-limit-mb` is
+        /// 0.
         "distributor.ingestion-burst-size-mb" => pub ingestion_burst_size_mb: f64 = 2.0,
         /// Maximum size of a request body, uncompressed, in MiB. 0 = no limit.
         "distributor.ingestion-body-limit-mb" => pub ingestion_body_limit_mb: f64 = 256.0,
@@ -39,7 +40,8 @@ crate::section! {
         "validation.max-length-label-value" => pub max_label_value_length: usize = 2048,
         /// Maximum number of labels per series. Profiles with more labels are refused.
         "validation.max-label-names-per-series" => pub max_label_names_per_series: usize = 30,
-        /// Number of different values of the label `__session_id__` per series. 0 = the label is removed.
+        /// Maximum number of different values that the label `__session_id__` may have among otherwise equal series. 0 = the label is
+        /// removed.
         "validation.max-sessions-per-series" => pub max_sessions_per_series: usize = 0,
         /// Maximum size of a profile in bytes, uncompressed. Larger profiles are refused. 0 = no limit. With less than 2 GiB of
         /// `memory.limit`, the default is smaller, but at least 4 MiB.
@@ -64,8 +66,8 @@ crate::section! {
         /// If true, the sample labels `thread.id` and `cpu.logical_number` are always left out. OTLP profilers put them on every sample,
         /// which makes hundreds of series per process. If false, they are left out only near `ingester.max-global-series-per-tenant`.
         "distributor.drop-thread-labels" => pub drop_thread_labels: bool = false,
-        /// If true, samples of Java Flight Recorder get the label `thread_name`, without the numbers in a thread's name. Each pool
-        /// of threads is then a series. The label is left out near `ingester.max-global-series-per-tenant`.
+        /// If true, samples of Java Flight Recorder get the label `thread_name`. Numbers are removed from the name, so that all threads of
+        /// a pool share one series. The label is left out when the tenant is close to `ingester.max-global-series-per-tenant`.
         "distributor.java-thread-names" => pub java_thread_names: bool = false,
         /// If true, the class of each allocated object is added as the last stack frame in the recordings that Java agents push. It is
         /// always added in files that you push or upload yourself.
@@ -73,8 +75,8 @@ crate::section! {
         /// Prometheus relabelling rules for the labels of each series. A series that a rule drops is counted, but is not an error for the
         /// client.
         "distributor.ingestion-relabeling-rules" => pub ingestion_relabeling_rules: RelabelRules = RelabelRules::default(),
-        /// When the built-in relabelling rules run, which for example rename `godeltaprof_memory` to `memory`: `first`, `last` or
-        /// `disabled`.
+        /// Whether the built-in relabelling rules run before or after the tenant's rules: `first`, `last` or `disabled`. For example, one
+        /// built-in rule renames `godeltaprof_memory` to `memory`.
         "distributor.ingestion-relabeling-default-rules-position"
             => pub ingestion_relabeling_default_rules_position: BuiltInRulesPosition = BuiltInRulesPosition::First,
         /// Prometheus relabelling rules that decide which sample types are stored. Only `keep` and `drop` are allowed. The rules see the
@@ -83,8 +85,8 @@ crate::section! {
         /// Groups of series for which received bytes are counted separately. Each group has a name and a label selector. `${labels.NAME}`
         /// in a name is replaced by the value of that label.
         "distributor.usage-groups" => pub distributor_usage_groups: UsageGroups = UsageGroups::default(),
-        /// Share of profiles to store, for each group in `distributor.usage-groups`. The other profiles are dropped and counted, or stored
-        /// as totals without stacks.
+        /// Share of the pushed profiles to store in full, for each group in `distributor.usage-groups`. Depending on the rule, the
+        /// remaining profiles are either dropped and counted, or stored as totals without stacks.
         "distributor.sampling" => pub distributor_sampling: SamplingRules = SamplingRules::default(),
         /// If true, label names may contain any UTF-8 text. If false, `.` becomes `_`, and names with characters other than letters, digits
         /// and `_` are refused.
@@ -96,7 +98,8 @@ crate::section! {
         /// How far back queries can read. A range that starts earlier is cut, and the answer says so. 0 = as far back as
         /// `retention-period`.
         "querier.max-query-lookback" => pub max_query_lookback: Duration = Duration::ZERO,
-        /// Maximum time range of a query. Longer ranges are refused. 0 = as long as the look-back and `retention-period` allow.
+        /// Maximum time range of a query. Longer ranges are refused. 0 = only `querier.max-query-lookback` and `retention-period` limit the
+        /// range.
         "querier.max-query-length" => pub max_query_length: Duration = Duration::ZERO,
         /// Maximum size of a query, measured as the number of stored samples that the selected services have in its time range. For a query
         /// that reads only totals, profiles are counted instead. Larger queries are refused before anything is read. 0 = no limit.
@@ -116,8 +119,8 @@ crate::section! {
             => pub max_flamegraph_nodes_on_select_merge_profile: bool = false,
         /// Assumed price of one core for one hour, from which costs per year are calculated. 0 = CPU time has no price.
         "pricing.core-hour" => pub price_per_core_hour: f64 = 0.0425,
-        /// Assumed price of one GiB of memory in use for one hour. 0 = memory has no price, which fits if `pricing.core-hour` is the price
-        /// of a whole machine divided by its cores.
+        /// Assumed price of one GiB of memory in use for one hour. 0 = memory has no price. Use 0 if `pricing.core-hour` already includes
+        /// memory, because it is the price of a whole machine divided by its cores.
         "pricing.gib-hour" => pub price_per_gib_hour: f64 = 0.0,
         /// Currency of the prices, as a code such as `EUR`. It only labels the amounts, which are never converted.
         "pricing.currency" => pub price_currency: String = "USD".to_owned(),
@@ -128,13 +131,14 @@ crate::section! {
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
         /// If true, queriers watch the tenant's profiles for regressions, leaks, outliers and known waste.
         "findings.enabled" => pub findings_enabled: bool = true,
-        /// Names of the services that are not watched. A name that ends with `*` stands for all names that begin with the rest.
+        /// Names of the services that are not checked for findings, such as regressions and leaks. A trailing `*` is a wildcard: `test-*`
+        /// matches all names that begin with `test-`.
         "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
         /// URL that is notified of the tenant's findings, in place of `findings.webhook-url`. A URL that ends with `/api/v2/alerts` gets
         /// Alertmanager alerts, and any other URL gets messages for Slack.
         "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),
-        /// PromQL query that returns the requests per second of the service `$service`. Without it, a slowdown of all code by the same
-        /// factor looks like more traffic, and is not reported as a regression.
+        /// PromQL query that returns the requests per second of a service. `$service` in it stands for the service's name. Without this
+        /// query, a uniform slowdown of all code looks like more requests, and is not reported as a regression.
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
         /// Labels that hold the version of a service. A new value of such a label counts as a release. For each service, the first label
         /// that its profiles have is used.
@@ -142,7 +146,7 @@ crate::section! {
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
-        /// If true, uploaded files are deleted too, once their upload is older than `retention-period`.
+        /// If true, `retention-period` also applies to uploaded files. A file is deleted once that period has passed since its upload.
         "retention-includes-uploads" => pub retention_includes_uploads: bool = false,
         /// Maximum size of a tenant's blocks. Above it, pushes fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
         "distributor.max-stored-bytes" => pub max_stored_bytes: ByteSize = ByteSize(0),
@@ -198,13 +202,13 @@ pub trait LimitsSource: Debug + Send + Sync {
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// Returns the current life (incarnation) of each tenant name. A tenant that is removed and created again under the same name starts a
-    /// new life.
+    /// Returns the current generation of each tenant name, called its life. When a tenant is removed and created again under the same name,
+    /// a new generation begins.
     fn lives(&self) -> flamelake_model::TenantLives {
         flamelake_model::TenantLives::default()
     }
-    /// Whether a retention period of this tenant was set through the admin API. A process that runs a release from before that API would
-    /// ignore such a retention period.
+    /// Whether a retention period of this tenant was set through the admin API. This matters during upgrades, because Flamelake releases
+    /// without that API ignore such a retention period.
     fn has_stored_retention(&self, _tenant: &TenantId) -> bool {
         false
     }

@@ -7,25 +7,25 @@ use flamelake_model::StatusError;
 pub struct MaxNodes(pub Option<usize>);
 
 impl MaxNodes {
-    /// Validates the node limit of a request. A `requested` value of 0 selects `default`. If `max` is not 0, values above it and negative
+    /// Validates the node limit of a request. A `requested_nodes` value of 0 selects `default_nodes`. If `max_nodes` is not 0, values above it and negative
     /// values are refused.
-    pub fn check(requested: i64, default: i64, max: i64) -> Result<Self, StatusError> {
-        let requested = if requested == 0 { default } else { requested };
-        if max > 0 && requested > max {
+    pub fn check(requested_nodes: i64, default_nodes: i64, max_nodes: i64) -> Result<Self, StatusError> {
+        let requested_nodes = if requested_nodes == 0 { default_nodes } else { requested_nodes };
+        if max_nodes > 0 && requested_nodes > max_nodes {
             return Err(StatusError::invalid_argument(format!(
-                "max flamegraph nodes limit {requested} is greater than allowed {max}"
+                "max flamegraph nodes limit {requested_nodes} is greater than allowed {max_nodes}"
             )));
         }
-        if max > 0 && requested < 0 {
+        if max_nodes > 0 && requested_nodes < 0 {
             return Err(StatusError::invalid_argument(format!(
-                "max flamegraph nodes limit must be set (max allowed {max})"
+                "max flamegraph nodes limit must be set (max allowed {max_nodes})"
             )));
         }
-        Ok(Self::without_default_or_max(requested))
+        Ok(Self::without_default_or_max(requested_nodes))
     }
 
     /// Uses the requested node limit without applying a default or a maximum. 0 and negative values mean unlimited.
-    pub fn without_default_or_max(requested: i64) -> Self {
-        Self(usize::try_from(requested).ok().filter(|nodes| *nodes > 0))
+    pub fn without_default_or_max(requested_nodes: i64) -> Self {
+        Self(usize::try_from(requested_nodes).ok().filter(|nodes| *nodes > 0))
     }
 }

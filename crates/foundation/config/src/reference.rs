@@ -23,18 +23,18 @@ fn title(about: &str) -> (&str, &str) {
     about.split_once(": ").unwrap_or((about, ""))
 }
 
-/// Renders the help text for a terminal that is `columns` wide.
-pub fn render_help(specs: &[KeySpec], columns: usize) -> String {
+/// Renders the help text for a terminal that is `terminal_columns` wide.
+pub fn render_help(specs: &[KeySpec], terminal_columns: usize) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
         let _ = writeln!(out, "{name}");
         if !sentence.is_empty() {
-            wrap(&mut out, &capitalise(sentence), 2, columns);
+            wrap(&mut out, &capitalise(sentence), 2, terminal_columns);
         }
         for spec in keys {
             let _ = writeln!(out, "  --{} {}{}", spec.key, spec.kind, default_of(spec));
-            wrap(&mut out, &spec.doc, 8, columns);
+            wrap(&mut out, &spec.doc, 8, terminal_columns);
         }
         out.push('\n');
     }
@@ -113,10 +113,10 @@ pub enum KeysToShow {
 
 /// Renders the configuration as YAML that can be loaded again. Secrets are masked. Values from environment variables are shown unexpanded,
 /// because variables often hold secrets.
-pub fn render_yaml<S: Section>(section: &S, values: &ConfiguredValues, which: KeysToShow) -> String {
+pub fn render_yaml<S: Section>(section: &S, values: &ConfiguredValues, keys_to_show: KeysToShow) -> String {
     let mut root = Mapping::new();
     for (spec, text) in S::keys().into_iter().zip(section.texts()) {
-        let text = match which {
+        let text = match keys_to_show {
             KeysToShow::Defaults => spec.default.clone(),
             KeysToShow::Diff if text == spec.default => continue,
             KeysToShow::All | KeysToShow::Diff => {
@@ -152,8 +152,8 @@ fn insert(map: &mut Mapping, key: &str, value: Value) {
     let child = map.entry(Value::from(head)).or_insert_with(|| Value::Mapping(Mapping::new()));
     match child {
         Value::Mapping(child) => insert(child, rest, value),
-        // The prefix already has a plain value, so nothing can be nested below it. Write the key in its dotted form, such as `a.b`, which
-        // is equivalent.
+        // The key's prefix, such as `a` of `a.b`, already has a plain value, so nothing can be nested below it. Write the key in its dotted
+        // form, which is equivalent.
         _ => {
             map.insert(Value::from(key), value);
         }

@@ -4,8 +4,8 @@ use crate::{ConfigError, ConfiguredValues, KeySpec};
 
 /// A group of configuration keys. The `section!` macro implements it.
 pub trait Section: Sized {
-    /// The name of a YAML block under which the keys can also be set by their field names. For example, `limits` makes
-    /// `limits.retention_period` an alias of `retention-period`.
+    /// The name of an optional YAML block in which the section's keys can also be set, using the names of their struct fields. For example,
+    /// the block `limits` makes `limits.retention_period` an alias of `retention-period`.
     const BLOCK: Option<&'static str> = None;
 
     /// The keys in the order of their declaration.
@@ -27,11 +27,12 @@ pub fn join_doc(lines: &[&str]) -> String {
     lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the alternative names of a configuration key: those in `written`, and `block.field` if the section has a YAML block.
+/// Returns the alternative names of a configuration key. These are the declared aliases in `declared_aliases`. If the key's section has a YAML
+/// block, `<block>.<field>` is added, such as `limits.retention-period`.
 #[doc(hidden)]
-pub fn aliases(block: Option<&str>, field: &str, written: &[&str]) -> Vec<String> {
-    let in_block = block.map(|block| crate::normalise_key(&format!("{block}.{field}")));
-    written.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
+pub fn aliases(yaml_block: Option<&str>, field_name: &str, declared_aliases: &[&str]) -> Vec<String> {
+    let in_block = yaml_block.map(|yaml_block| crate::normalise_key(&format!("{yaml_block}.{field_name}")));
+    declared_aliases.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
 }
 
 /// Declares a section: its struct, with `Default`, `Clone`, `Debug` and [`Section`].

@@ -30,7 +30,7 @@ struct State {
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
 }
 
-/// A tenant's limits according to the runtime configuration file, and the names of the limits that the file sets explicitly.
+/// A tenant's limits after applying the runtime configuration file. The list names the limits that the file sets for this tenant.
 type FileLimits = (Arc<Limits>, Vec<&'static str>);
 
 const HOURLY_RETENTION: &str = "hourly_retention_period";
@@ -54,8 +54,8 @@ fn with_stored(below: &Limits, texts: &BTreeMap<String, String>) -> Limits {
     texts.iter().fold(below.clone(), |limits, (name, text)| set_limit(&limits, name, text).unwrap_or(limits))
 }
 
-/// Returns `limits` with one limit set to `text`. Variables and `-file` keys are not resolved, so a caller of the admin API cannot use them
-/// to read the server's environment or files.
+/// Returns a copy of `limits` in which the limit `name` has the value `text`. Neither `${VAR}` references nor keys that end in `-file` are
+/// resolved. A caller of the admin API therefore cannot use them to read the server's environment or files.
 fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigError> {
     let mut values =
         ConfiguredValues::new(NO_VALUES.spec_of(name).into_iter().filter(|spec| !spec.secret).cloned().collect());
@@ -71,12 +71,12 @@ impl TenantLimits {
     /// The names of the limits that decide how long profiles are kept.
     pub const RETENTION_LIMIT_NAMES: [&str; 2] = ["retention_period", "hourly_retention_period"];
 
-    /// Loads the overrides from `file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
+    /// Loads the overrides from `overrides_file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
     /// start with it.
-    pub fn open(defaults: Limits, file: Option<PathBuf>) -> Result<Self, ConfigError> {
+    pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
         defaults.check_retentions("the configuration")?;
         let limits =
-            Self { defaults: Arc::new(defaults), file, state: RwLock::default(), lives: TenantLives::default() };
+            Self { defaults: Arc::new(defaults), file: overrides_file, state: RwLock::default(), lives: TenantLives::default() };
         limits.reload()?;
         Ok(limits)
     }
@@ -99,54 +99,55 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn check_api_limit(&self, name: &str, text: Option<&str>) -> Result<&'static str, String> {
-        let Some(spec) = NO_VALUES.spec_of(name) else {
-            let near = crate::find_most_similar(name, NO_VALUES.specs().iter().map(|spec| spec.field));
+    pub fn check_api_limit(&self, limit_name: &str, value_text: Option<&str>) -> Result<&'static str, String> {
+        let Some(spec) = NO_VALUES.spec_of(limit_name) else {
+            let near = crate::find_most_similar(limit_name, NO_VALUES.specs().iter().map(|spec| spec.field));
             return Err(format!(
-                "{name:?} is not a limit{}",
+                "{limit_name:?} is not a limit that can be set for a tenant{}",
                 near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
             ));
         };
         if spec.secret {
             return Err(format!(
-                "{} is a secret, and the API stores only hashes of secrets: set it in runtime-config.file",
+                "the limit {} is a secret, and the admin API does not store secrets in readable form: set it in runtime-config.file",
                 spec.field
             ));
         }
-        let limits = text
-            .map(|text| set_limit(&Limits::default(), name, text))
+        let limits = value_text
+            .map(|value_text| set_limit(&Limits::default(), limit_name, value_text))
             .transpose()
             .map_err(|error| error.to_string())?;
         let mut periods = limits.iter().flat_map(|it| [it.retention_period, it.hourly_retention_period]);
         if periods.any(|period| !period.is_zero() && period < crate::RETENTION_PLAUSIBLE_MIN) {
             return Err(format!(
-                "{} would be less than an hour: `m` means minutes, so write months in days, such as 180d",
+                "the retention period {} would be less than an hour: `m` means minutes, so write months in days, such as 180d",
                 spec.field
             ));
         }
         Ok(spec.field)
     }
 
-    /// Checks the limits that the admin API is to store for a tenant against each other. The error is a message for the user.
-    pub fn check_api_limits_together(&self, tenant: &TenantId, texts: &BTreeMap<String, String>) -> Result<(), String> {
-        if !texts.contains_key(HOURLY_RETENTION) {
+    /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
+    /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
+    pub fn check_api_limits_together(&self, tenant: &TenantId, values_by_limit_name: &BTreeMap<String, String>) -> Result<(), String> {
+        if !values_by_limit_name.contains_key(HOURLY_RETENTION) {
             return Ok(());
         }
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let below = state.of_file.get(tenant).map_or(&self.defaults, |(limits, _)| limits);
-        with_stored(below, texts).check_retentions("the request").map_err(|error| error.to_string())
+        with_stored(below, values_by_limit_name).check_retentions("the request").map_err(|error| error.to_string())
     }
 
-    /// Replaces the limits that were set for a tenant through the admin API. `texts` maps the names of limits to their values.
-    pub fn set_api_limits(&self, tenant: &str, texts: &BTreeMap<String, String>) {
+    /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their values.
+    pub fn set_api_limits(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-        let before = if texts.is_empty() {
+        let before = if values_by_limit_name.is_empty() {
             state.stored.remove(&tenant)
         } else {
-            state.stored.insert(tenant.clone(), texts.clone())
+            state.stored.insert(tenant.clone(), values_by_limit_name.clone())
         };
-        if before.unwrap_or_default() != *texts {
+        if before.unwrap_or_default() != *values_by_limit_name {
             state.combine(&tenant, &self.defaults);
         }
     }
@@ -215,8 +216,8 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
     };
     let overrides = top.iter().find(|(key, _)| key == "overrides").map_or(&Node::Nothing, |(_, node)| node);
     let entries = if let Node::Map(entries) = overrides { &entries[..] } else { &[] };
-    // Users define shared sets of limits ("tiers") as YAML anchors under top-level keys other than `overrides`. Such a key is not reported
-    // as a typo if a tenant uses one of its sets.
+    // A top-level key other than `overrides` is normally reported as a typo. But users also define shared sets of limits ("tiers") under
+    // such keys, as YAML anchors. So accept the key if some tenant uses a set from it.
     let is_used = |node: &Node| merged.contains(node) || entries.iter().any(|(_, limits)| limits == node);
     let holds_tiers = |node: &Node| match node {
         Node::Map(tiers) => is_used(node) || tiers.iter().any(|(_, tier)| is_used(tier)),
@@ -252,8 +253,8 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits
     values.add_parsed(value, origin, &EnvVariables::Process)?;
     let given: Vec<_> = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
-    // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. A tenant may set a `retention_period`
-    // that is longer than the default `hourly_retention_period`.
+    // Check that `hourly_retention_period` is not shorter than `retention_period`, but only if this tenant sets the former itself. A tenant
+    // may set a `retention_period` that is longer than the default `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
         limits.check_retentions(origin)?;
     }

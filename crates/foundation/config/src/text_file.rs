@@ -9,7 +9,8 @@ pub fn read_text(path: &Path) -> Result<String> {
     Ok(Vec::from_iter(text.split("\r\n").map(|part| part.replace('\r', "\n"))).join("\r\n"))
 }
 
-/// Removes the line end that editors add to a secret, and blank lines around it. Spaces within its own lines stay.
+/// Removes the blank lines around a secret that was read from a file, and the final line break that editors add. Spaces on the lines of the
+/// secret are kept.
 pub fn trim_blank_lines(text: &str) -> &str {
     let first = text.len() - text.trim_start().len();
     let start = text[..first].rfind('\n').map_or(0, |at| at + 1);

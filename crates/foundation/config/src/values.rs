@@ -26,7 +26,8 @@ struct Setting {
     origin: String,
     /// The text before its variables were expanded, if it had any.
     template: Option<String>,
-    /// How YAML would spell the text as a number, if that differs. For example, this is `1.1` for the text `1.10`.
+    /// The value's spelling after YAML has parsed it as a number, such as `1.1` for `1.10`. `None` unless that differs from the written
+    /// text.
     as_number: Option<String>,
     /// If true, `text` is the path of a file that holds the value.
     in_file: bool,

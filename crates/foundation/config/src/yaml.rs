@@ -15,7 +15,8 @@ pub(crate) struct Entry {
     pub(crate) text: String,
     /// The value as written, if it has variables.
     pub(crate) template: Option<String>,
-    /// How YAML would spell the value as a number, if that differs: `1.1` for `1.10`. Set only for keys whose type is text.
+    /// The value's spelling after YAML has parsed it as a number, such as `1.1` for `1.10`. Set only if that differs from the written text,
+    /// and only for keys of type text.
     pub(crate) as_number: Option<String>,
 }
 
@@ -53,8 +54,8 @@ impl Reader<'_> {
 
     fn value(&mut self, path: String, node: &Node) -> Result<(), ConfigError> {
         let spec = (self.spec_of)(&path);
-        // Structured values such as rules and groups are parsed by their own type. Their `$1` and `${labels.team}` must not be expanded as
-        // variables.
+        // Treat a structured value, such as a list of relabelling rules, as a single value and do not flatten it. It may contain `$1` or
+        // `${labels.team}`, which must not be expanded as environment variables.
         let is_value = match node {
             Node::Map(_) => spec.is_some_and(|spec| spec.structured),
             Node::List(items) => items.iter().any(|item| matches!(item, Node::Map(_))),
@@ -117,7 +118,7 @@ pub(crate) fn parse_with_underscores(text: &str) -> Option<Value> {
                 let mut renamed = Mapping::new();
                 for (key, value) in map {
                     let key = key.as_str().map(|key| Value::from(key.replace('-', "_"))).unwrap_or(key);
-                    // The key appears in both spellings, which is ambiguous.
+                    // Reject a key that appears both with dashes and with underscores, because it is unclear which value applies.
                     if renamed.insert(key, value).is_some() {
                         return None;
                     }

@@ -11,9 +11,9 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Starts with a pause of `first`. No pause is longer than `max`.
-    pub const fn new(first: Duration, max: Duration) -> Self {
-        Self { first, max, retries: 0 }
+    /// Starts with a pause of `first_pause`. No pause is longer than `max_pause`.
+    pub const fn new(first_pause: Duration, max_pause: Duration) -> Self {
+        Self { first: first_pause, max: max_pause, retries: 0 }
     }
 
     /// Returns the pause before the next attempt, and counts that attempt.
@@ -23,7 +23,8 @@ impl Backoff {
         pause
     }
 
-    /// The pause that follows `retries` earlier pauses, for callers that count attempts themselves.
+    /// Returns the length of the next pause after `retries` pauses have already been made. It is for callers that count their attempts
+    /// themselves.
     pub fn pause_after(&self, retries: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(retries)).min(self.max)
     }

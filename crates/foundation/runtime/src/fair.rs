@@ -1,16 +1,16 @@
-//! A semaphore that shares its permits, called turns, fairly between keys (tenants).
+//! A semaphore that shares its permits fairly between keys, such as tenants. The code also calls a permit a turn.
 //!
-//! The waiting key that has had the fewest turns recently is served first, regardless of arrival order. Keys with equal counts are served
+//! The waiting key that has recently had the fewest permits is served first, regardless of arrival order. Keys with equal counts are served
 //! in rotation. A key with a thousand waiting requests therefore gets no more than its share, and a key with few requests hardly waits.
 //!
 //! There are two ways to use it:
 //!
-//! - [`FairSemaphore::acquire`] returns a turn that is held until it is dropped.
-//! - [`FairSemaphore::run_with_permit`] wraps a future, which then holds a turn only while it computes.
+//! - [`FairSemaphore::acquire`] returns a permit that is held until it is dropped.
+//! - [`FairSemaphore::run_with_permit`] wraps a future, which then holds a permit only while it computes.
 //!
-//! A wrapped future keeps its turn when it merely yields, so that other work waits in this fair queue and not in the runtime's first-come
-//! queue. It passes the turn on if a waiting key has had no more turns than its own. It releases the turn whenever it waits for something
-//! else.
+//! A wrapped future releases its permit whenever it waits for something, such as I/O. When it merely yields, it keeps the permit, so that
+//! other work waits in this fair queue and not in the runtime's first-come queue. The exception is that a waiting key has had no more
+//! permits than the future's own key: the permit is then passed on.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;
@@ -23,8 +23,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// The number of permits that each key (tenant) has taken is halved whenever this many permits have been taken in total. Only about the
-/// last second of history then matters, so a new key cannot monopolise the permits for longer than that.
+/// How often the usage counts of all keys (tenants) are halved: once per this many permits granted in total. Only about the last second of
+/// usage then matters. A new key starts at 0, but cannot monopolise the permits for longer than that.
 const DECAY_EVERY: u64 = 256;
 
 /// Identifies one of the parties, such as tenants, between which the semaphore's permits are shared fairly.
@@ -78,10 +78,10 @@ impl<K: FairnessKey> Drop for FairPermit<K> {
 }
 
 impl<K: FairnessKey> FairSemaphore<K> {
-    /// Creates a semaphore with `turns` permits, but at least one.
-    pub fn new(turns: usize) -> Self {
+    /// Creates a semaphore with `permits` permits, but at least one.
+    pub fn new(permits: usize) -> Self {
         let inner = Inner {
-            free: turns.max(1),
+            free: permits.max(1),
             waiting: HashMap::new(),
             rotation: VecDeque::new(),
             taken: HashMap::new(),
@@ -103,7 +103,7 @@ impl<K: FairnessKey> FairSemaphore<K> {
         Some(FairPermit { owner: Some(self.clone()) })
     }
 
-    /// Waits for a permit, which is counted towards `key`. Dropping the future gives up its place in the queue.
+    /// Waits for a permit, and counts it as used by `key`, such as a tenant. Dropping the returned future leaves the queue.
     pub async fn acquire(&self, key: &K) -> FairPermit<K> {
         loop {
             let turn = {
@@ -130,8 +130,8 @@ impl<K: FairnessKey> FairSemaphore<K> {
         FairFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
-    /// Whether `key` should give up its permit. It should if a waiting key has recently taken fewer or equally many permits. Otherwise,
-    /// keeping the permit is counted as taking another one.
+    /// Whether the holder of a permit, `key`, should pass it on. It should if some waiting key has recently used no more permits than `key`
+    /// has. Otherwise `key` keeps the permit, which is counted as one more use.
     fn should_yield(&self, key: &K) -> bool {
         let mut inner = self.inner.lock();
         let own = inner.taken_by(key);
@@ -253,7 +253,8 @@ impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
 
 impl<K: FairnessKey, F> FairFuture<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
-        // Give up the permit if another key (tenant) is due. This task then queues behind the other tasks of its own key.
+        // Give up the permit if a waiting key (tenant) has recently used no more permits than this one. This task then queues behind the
+        // other tasks of its own key.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use crate::system::{available_bytes, resident_bytes};
 
-/// The memory use of the process is measured again after callers have announced allocations of this many bytes.
+/// How often the memory use of the process is measured: once per this many bytes that callers report they are about to allocate.
 const MEASURE_EVERY_BYTES: u64 = 1 << 20;
 
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
@@ -30,7 +30,7 @@ pub struct MemoryPressure(Option<Arc<Monitor>>);
 struct Monitor {
     max: u64,
     resident: Box<dyn Fn() -> Option<u64> + Send + Sync>,
-    /// The total size of the allocations that callers have announced since memory use was last measured.
+    /// The bytes that callers have reported they are about to allocate, summed since the memory use was last measured.
     requested: AtomicU64,
     is_high: AtomicBool,
 }
@@ -41,16 +41,16 @@ impl MemoryPressure {
         Self(None)
     }
 
-    /// Reports pressure when the process uses more than `max` bytes.
-    pub fn with_limit_bytes(max: u64) -> Self {
-        Self::with_probe(max, resident_bytes)
+    /// Reports pressure when the process uses more than `limit_bytes` bytes.
+    pub fn with_limit_bytes(limit_bytes: u64) -> Self {
+        Self::with_probe(limit_bytes, resident_bytes)
     }
 
     /// Like [`with_limit_bytes`](Self::with_limit_bytes), with a custom function that measures the process.
-    pub fn with_probe(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
+    pub fn with_probe(limit_bytes: u64, measure_resident_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
         let requested = AtomicU64::new(0);
         let is_high = AtomicBool::new(false);
-        Self(Some(Arc::new(Monitor { max, resident: Box::new(resident), requested, is_high })))
+        Self(Some(Arc::new(Monitor { max: limit_bytes, resident: Box::new(measure_resident_bytes), requested, is_high })))
     }
 
     /// How many more bytes the process may use now. `None` if there is no limit or the system does not report the usage.
@@ -59,11 +59,11 @@ impl MemoryPressure {
         Some(max.saturating_sub(resident()?))
     }
 
-    /// Returns the limit if the process is above it. `bytes` is the amount that the caller is about to allocate. Measuring takes a few
-    /// microseconds, so it is done only occasionally while the process is below the limit.
-    pub fn exceeded_limit_bytes(&self, bytes: u64) -> Option<u64> {
+    /// Returns the memory limit if the process uses more than that, and otherwise `None`. `bytes_to_allocate` is the amount that the caller is about to
+    /// allocate. Measuring takes a few microseconds, so below the limit it is repeated only after these amounts add up to 1 MiB.
+    pub fn exceeded_limit_bytes(&self, bytes_to_allocate: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
-        let due = requested.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) >= MEASURE_EVERY_BYTES;
+        let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate) >= MEASURE_EVERY_BYTES;
         if due || is_high.load(Ordering::Relaxed) {
             requested.store(0, Ordering::Relaxed);
             is_high.store(resident().is_some_and(|resident| resident > *max), Ordering::Relaxed);

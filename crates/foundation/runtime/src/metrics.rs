@@ -79,7 +79,7 @@ create!(HistogramVec => |options, labels| Self::new(options, labels));
 pub fn export(registry: &Registry, collector: Box<dyn Collector>) {
     let metric = collector.desc().first().map(|desc| desc.fq_name.clone());
     if let Err(error) = registry.register(collector) {
-        tracing::warn!(metric, %error, "cannot export a metric");
+        tracing::warn!(metric, %error, "cannot export a metric, so it is missing from /metrics");
     }
 }
 
@@ -89,8 +89,8 @@ pub fn exponential_buckets(first: f64, factor: f64, count: usize) -> Vec<f64> {
 }
 
 /// Initialises the counter to 0 for each of these values of its only label, so that Prometheus sees the first event as an increase.
-pub fn start_at_zero(counters: &IntCounterVec, values: &[&str]) {
-    values.iter().for_each(|value| drop(counters.with_label_values(&[value])));
+pub fn start_at_zero(counters: &IntCounterVec, label_values: &[&str]) {
+    label_values.iter().for_each(|value| drop(counters.with_label_values(&[value])));
 }
 
 #[cfg(test)]

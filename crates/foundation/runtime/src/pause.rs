@@ -2,7 +2,8 @@
 
 use std::task::Poll;
 
-/// The number of small steps, such as adding a sample to a sum, between two pauses. They take about half a millisecond.
+/// How many cheap loop iterations a computation runs before it yields to other tasks. An example of an iteration is adding one sample to a
+/// sum. This many iterations take about half a millisecond.
 pub const STEPS_BETWEEN_PAUSES: usize = 128 * 1024;
 
 /// Yields to other tasks once. This is also where a cancelled query stops.

@@ -20,10 +20,11 @@ use crate::memory::MemoryPressure;
 
 /// Memory reservations are rounded down to a multiple of this size. Small queries therefore reserve nothing and take no lock.
 const STEP_BYTES: u64 = 1 << 20;
-/// A query counts as small if it uses at most `1 / SMALL_SHARE` of the memory budget. Small queries always get their memory, even if other
-/// parts of the process have used it all.
+/// The memory budget divided by this number is the most that a "small" query uses. Small queries always get their memory, even if the rest
+/// of the process has used up the memory limit.
 const SMALL_SHARE: u64 = 64;
-/// Before a query restarts, it waits until the others use at most `1 / QUIET_SHARE` of the budget.
+/// A query that was cancelled for lack of memory waits before it restarts. It waits until the other queries hold no more than the memory
+/// budget divided by this number.
 const QUIET_SHARE: u64 = 8;
 /// Maximum number of attempts per query, including the first.
 const ATTEMPTS_MAX: u32 = 3;
@@ -78,7 +79,7 @@ struct Attempt {
     is_frugal: bool,
     /// Cancelling this token drops the attempt's future.
     dropped: CancellationToken,
-    /// The attempt has finished, and holds memory only until its answer is sent.
+    /// Whether this attempt to run the query has finished. If so, it holds memory only until its result is sent.
     is_done: AtomicBool,
 }
 
@@ -93,17 +94,17 @@ pub struct MemoryReservation {
     bytes: u64,
 }
 
-/// Runs a query within the budget of the process, if one is installed. `attempt` is called again if the query was cancelled to free memory.
-pub async fn run_within_memory_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
+/// Runs a query within the budget of the process, if one is installed. `start_query` is called again if the query was cancelled to free memory.
+pub async fn run_within_memory_budget<F: Future>(start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
-        Some(budget) => budget.run(attempt).await,
-        None => Ok(attempt().await),
+        Some(budget) => budget.run(start_query).await,
+        None => Ok(start_query().await),
     }
 }
 
 impl QueryBudget {
-    /// Creates a memory budget of `bytes_max` for all queries together. A large query is also denied memory that would take the whole
-    /// process above the limit of `pressure`.
+    /// Creates a memory budget of `bytes_max` for all queries together. `pressure` adds a second check: a large query is denied memory if
+    /// the whole process would then exceed its memory limit.
     pub fn new(bytes_max: u64, pressure: MemoryPressure, clock: SharedClock) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
@@ -134,22 +135,22 @@ impl QueryBudget {
 
     /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
     /// calls an ingester in the same process.
-    pub async fn run<F: Future>(self: &Arc<Self>, attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
+    pub async fn run<F: Future>(self: &Arc<Self>, start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
         if QueryMemoryAccount::current().0.is_some() {
-            return Ok(attempt().await);
+            return Ok(start_query().await);
         }
-        if let Some(output) = self.attempt(false, &attempt).await {
+        if let Some(output) = self.attempt(false, &start_query).await {
             return Ok(output);
         }
         let _alone = self.restart_lock.lock().await;
         for _ in 1..ATTEMPTS_MAX {
             self.restarts.fetch_add(1, Ordering::Relaxed);
             self.until_quiet().await;
-            if let Some(output) = self.attempt(true, &attempt).await {
+            if let Some(output) = self.attempt(true, &start_query).await {
                 return Ok(output);
             }
-            // The attempt ran out of memory. If no other large query was running, give up, because another attempt would fail in the same
-            // way.
+            // The query ran out of memory again. Give up if no other large query was running, because another attempt would fail in the
+            // same way.
             if self.until_quiet().await {
                 break;
             }
@@ -168,8 +169,8 @@ impl QueryBudget {
         output
     }
 
-    /// Waits, for a limited time, until queries hold little memory. Returns true if no other large query was running meanwhile. Cancelled
-    /// queries do not count, because their memory is about to be freed.
+    /// Waits, for a limited time, until all queries together hold only a small part of the memory budget. Returns true if no other large
+    /// query was running during the wait. Cancelled queries do not count as running, because their memory is about to be freed.
     async fn until_quiet(&self) -> bool {
         let mut was_quiet = true;
         let until = self.clock.monotonic() + 10 * WAIT_MAX;
@@ -211,8 +212,8 @@ impl QueryBudget {
         let others = || accounts.by_id.values().filter(|(_, other)| other.id != attempt.id);
         let is_leaving = |other: &Attempt| other.dropped.is_cancelled() || other.is_done.load(Ordering::Relaxed);
         let leaving: u64 = others().filter(|(_, other)| is_leaving(other)).map(|(held, _)| held).sum();
-        // A restarted query takes priority, because it has already been cancelled once. Otherwise a stream of new queries could use up its
-        // attempts.
+        // Choose which query to cancel to free memory. Prefer one that has not been restarted yet. Otherwise a stream of new queries could
+        // cancel the same query until it has no attempts left.
         let is_large = |held: u64| held > self.bytes_max / SMALL_SHARE;
         let large = || others().filter(|(held, other)| is_large(*held) && !is_leaving(other));
         match large().max_by_key(|(held, other)| (!other.is_frugal, *held)) {
@@ -220,7 +221,8 @@ impl QueryBudget {
             _ if leaving >= bytes => {}
             Some((held, other)) if !other.is_frugal && (attempt.is_frugal || *held > wanted) => other.dropped.cancel(),
             Some(_) => attempt.dropped.cancel(),
-            // No other large query can be cancelled. Wait instead, because the allocator may be about to return memory to the system.
+            // There is no other large query to cancel. Let this query wait, because the allocator may be about to return memory to the
+            // system.
             None => {}
         }
         false
@@ -262,7 +264,8 @@ impl MemoryReservation {
         Self { memory: QueryMemoryAccount::current(), bytes: 0 }
     }
 
-    /// Charges `bytes` to the current query, as [`set`](Self::set) does.
+    /// Reserves `bytes` of memory for the current query. Like [`set`](Self::set), it waits or cancels the query if they do not fit into the
+    /// budget.
     pub async fn reserve(bytes: usize) -> Self {
         let mut charge = Self::empty();
         charge.set(bytes).await;
@@ -282,8 +285,8 @@ impl MemoryReservation {
         self.bytes = bytes;
     }
 
-    /// Adds `bytes` to the charge without waiting, and returns whether they fit. This is for threads that cannot await. After `false`, the
-    /// query should wait for the memory with [`set`](Self::set).
+    /// Enlarges this reservation by `bytes` without waiting, and returns whether they fit into the budget. This is for threads that cannot
+    /// await. If it returns false, the query should wait for the memory with [`set`](Self::set).
     pub fn try_add(&mut self, bytes: usize) -> bool {
         let Some((budget, attempt)) = &self.memory.0 else { return true };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;

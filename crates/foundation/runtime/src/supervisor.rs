@@ -1,8 +1,9 @@
-//! Supervises the parts of a process. Parts start one after another and stop in reverse order, each within its timeout. Parts of the same
-//! stage stop concurrently.
+//! Supervises the long-running components of a process. They start one after another and stop in reverse order, each within its timeout.
+//! Components can be grouped into a shutdown stage, and then stop concurrently.
 //!
-//! A part is either a task that runs until it is cancelled, or a stop hook for something that is already running. A task that returns
-//! early, fails or panics ends the process, because a restart is better than a server with a part missing.
+//! A component is either a task that runs until it is cancelled, or a stop hook. A stop hook is a future that runs at shutdown to stop
+//! something that was started elsewhere. If a task returns early, fails or panics, the process ends, because a restart is better than a
+//! server with a component missing.
 
 use std::fmt;
 use std::pin::Pin;
@@ -20,7 +21,8 @@ use crate::clock::SharedClock;
 use crate::tasks::{panic_if_injected, panic_text};
 use crate::{SupervisorError, format_error_chain};
 
-/// The shutdown timeout after a task has failed. It applies to each stage, which is a group of tasks and stop hooks that stop concurrently.
+/// Maximum time for each shutdown stage when the process stops because a task has failed. A stage is a group of components that stop
+/// concurrently.
 const STOP_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 type Stop = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -41,8 +43,8 @@ struct Part {
 pub struct Supervisor {
     clock: SharedClock,
     parts: Vec<Part>,
-    /// The shutdown stage for the tasks and stop hooks that are added next. Those in one stage stop concurrently. With `None`, each gets a
-    /// stage of its own.
+    /// The shutdown stage of the components that are added next. Components of the same stage stop concurrently. With `None`, each
+    /// component gets a stage of its own.
     stage: Option<usize>,
     ended: mpsc::Receiver<SupervisorError>,
     report: mpsc::Sender<SupervisorError>,
@@ -72,8 +74,8 @@ impl Supervisor {
         }
     }
 
-    /// Starts a task that runs until its token is cancelled. It must then finish within `within`, or it is aborted.
-    pub fn spawn_task<F, E>(&mut self, name: &'static str, within: Duration, run: impl FnOnce(CancellationToken) -> F)
+    /// Starts a task that runs until its token is cancelled. It must then finish within `stop_timeout`, or it is aborted.
+    pub fn spawn_task<F, E>(&mut self, name: &'static str, stop_timeout: Duration, run: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::error::Error + Send + 'static,
@@ -85,13 +87,13 @@ impl Supervisor {
         let abort = task.abort_handle();
         let watcher = Watcher { part: name, stop: stop.clone(), done: done.clone(), report: self.report.clone() };
         tokio::spawn(watcher.watch(task));
-        self.push(name, within, Work::Task { stop, done, abort });
+        self.push(name, stop_timeout, Work::Task { stop, done, abort });
     }
 
     /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within the timeout
-    /// `within`.
-    pub fn on_stop(&mut self, name: &'static str, within: Duration, stop: impl Future<Output = ()> + Send + 'static) {
-        self.push(name, within, Work::Hook(Box::pin(stop)));
+    /// `stop_timeout`.
+    pub fn on_stop(&mut self, name: &'static str, stop_timeout: Duration, stop: impl Future<Output = ()> + Send + 'static) {
+        self.push(name, stop_timeout, Work::Hook(Box::pin(stop)));
     }
 
     fn push(&mut self, name: &'static str, within: Duration, work: Work) {

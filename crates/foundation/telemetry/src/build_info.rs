@@ -2,7 +2,8 @@
 
 use std::sync::OnceLock;
 
-/// Revision and branch. The binary sets them at run time, so that a new commit does not recompile this crate and all that depend on it.
+/// The Git revision and branch of this build. The binary sets them at run time, so that a new commit does not recompile this crate and all
+/// that depend on it.
 static ORIGIN: OnceLock<(&str, &str)> = OnceLock::new();
 
 /// Version and origin of this binary.

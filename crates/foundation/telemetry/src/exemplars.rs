@@ -1,7 +1,8 @@
-//! Exemplars: the latest traced observation in each histogram bucket. They link a slow request on a dashboard to its spans.
+//! Stores exemplars. An exemplar is the latest observation in a histogram bucket that belongs to a trace. It lets a dashboard link a slow
+//! request to that trace.
 //!
-//! The metrics registry does not support exemplars. They are stored separately, keyed by their bucket's line in the text format, and
-//! appended to that line if the scraper accepts OpenMetrics.
+//! The metrics registry does not support exemplars, so they are stored here. The key of an exemplar is the start of its bucket's line in
+//! the Prometheus text format. If the scraper accepts OpenMetrics, the exemplar is appended to that line.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -27,17 +28,17 @@ struct Exemplar {
 }
 
 impl Exemplars {
-    /// Records an observation of the histogram `name`. `labels` must be sorted by name, and `bounds` are the upper bounds of its buckets.
+    /// Records an observation of the histogram `histogram_name`. `labels` must be sorted by name, and `bucket_bounds` are the upper bounds of its buckets.
     pub fn record(
         &self,
-        name: &str,
+        histogram_name: &str,
         labels: &[(&str, &str)],
-        bounds: &[f64],
+        bucket_bounds: &[f64],
         value: f64,
         trace: TraceIds,
         unix_seconds: f64,
     ) {
-        let line = bucket_line(name, labels, bounds.iter().copied().find(|bound| value <= *bound));
+        let line = bucket_line(histogram_name, labels, bucket_bounds.iter().copied().find(|bound| value <= *bound));
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() < LINES_MAX || all.contains_key(&line) {
             all.insert(line, Exemplar { trace, value, unix_seconds });

@@ -72,16 +72,17 @@ impl Drop for TelemetryGuard {
     }
 }
 
-/// Sets up logs and traces for the whole process. Call it once. `attributes` holds the OpenTelemetry resource attributes for all traces.
+/// Sets up logs and traces for the whole process. Call it once. `resource_attributes` holds the OpenTelemetry resource attributes for all traces.
 /// Requires a tokio runtime if tracing is enabled.
-pub fn init(config: &TelemetryConfig, attributes: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
+pub fn init(config: &TelemetryConfig, resource_attributes: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
     let filter = filter(config)?;
     let lines = match is_json(config)? {
         false => fmt::layer().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(std::io::stderr).boxed(),
         true => fmt::layer().with_writer(std::io::stderr).json().flatten_event(true).boxed(),
     };
-    let provider = tracer_provider(config, attributes)?;
-    // Export only spans with the target `EXPORTED_SPAN_TARGET`: no spans of libraries, and no log messages as span events.
+    let provider = tracer_provider(config, resource_attributes)?;
+    // Export only the spans whose `tracing` target is `EXPORTED_SPAN_TARGET`. This leaves out the spans of libraries, and keeps log
+    // messages from being exported as span events.
     let ours = filter_fn(|metadata| metadata.is_span() && metadata.target() == EXPORTED_SPAN_TARGET);
     let spans = provider.as_ref().map(|provider| {
         let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("flamelake"));

@@ -22,15 +22,15 @@ pub fn encode(registry: &Registry) -> Result<String, prometheus::Error> {
     encode_with_hidden_tenants(registry, &|_| true)
 }
 
-/// Like [`encode`], for a caller that may see only the tenants for which `is_shown` is true. The counters of all other tenants are summed
+/// Like [`encode`], for a caller that may see only the tenants for which `is_tenant_shown` is true. The counters of all other tenants are summed
 /// under one label value.
 pub fn encode_with_hidden_tenants(
     registry: &Registry,
-    is_shown: &dyn Fn(&str) -> bool,
+    is_tenant_shown: &dyn Fn(&str) -> bool,
 ) -> Result<String, prometheus::Error> {
     let mut text = Vec::new();
     let mut families = registry.gather();
-    tenants::hide(&mut families, is_shown);
+    tenants::hide(&mut families, is_tenant_shown);
     TextEncoder::new().encode(&families, &mut text)?;
     String::from_utf8(text).map_err(|error| prometheus::Error::Msg(error.to_string()))
 }

@@ -26,11 +26,11 @@ pub struct TraceIds {
 }
 
 /// Makes a new span the child of the span in the request's trace headers, if they name a valid one.
-pub fn continue_trace<'a>(span: &Span, header: impl Fn(&str) -> Option<&'a str>) {
+pub fn continue_trace<'a>(span: &Span, get_header: impl Fn(&str) -> Option<&'a str>) {
     if span.is_disabled() {
         return;
     }
-    let own = |name| header(name).map(str::to_owned);
+    let own = |name| get_header(name).map(str::to_owned);
     let headers = Headers { traceparent: own(TRACEPARENT), tracestate: own(TRACESTATE) };
     let parent = TraceContextPropagator::new().extract(&headers);
     if parent.span().span_context().is_valid() {
@@ -39,11 +39,11 @@ pub fn continue_trace<'a>(span: &Span, header: impl Fn(&str) -> Option<&'a str>)
     }
 }
 
-/// Calls `set` with each header that lets another process continue the current trace. Does nothing if there is no current span.
-pub fn inject_trace_headers(set: impl FnMut(&str, String)) {
+/// Calls `set_header` with each header that lets another process continue the current trace. Does nothing if there is no current span.
+pub fn inject_trace_headers(set_header: impl FnMut(&str, String)) {
     let span = Span::current();
     if !span.is_disabled() {
-        TraceContextPropagator::new().inject_context(&span.context(), &mut Setter(set));
+        TraceContextPropagator::new().inject_context(&span.context(), &mut Setter(set_header));
     }
 }
 

@@ -1,11 +1,12 @@
-//! Hides the names of tenants from readers of metrics that may not see them, because a tenant's volume is confidential. Totals stay
-//! correct.
+//! Removes the names of tenants from the metrics if the caller may not see those tenants. How much data a tenant sends is confidential. The
+//! totals over all tenants stay correct.
 
 use prometheus::proto::{Bucket, Counter, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 
 /// The label that holds the tenant.
 const TENANT: &str = "tenant";
-/// The label that holds a usage group. Tenants name their groups, often after their services.
+/// The metric label with the name of a usage group, a group of series that is counted separately. These names must be hidden too, because
+/// tenants often name their groups after their services.
 const USAGE_GROUP: &str = "usage_group";
 /// The label value for all tenants that are not listed by name.
 pub const OTHER_TENANTS: &str = "other";

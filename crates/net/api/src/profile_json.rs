@@ -48,7 +48,7 @@ pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
         Writer { out: Vec::with_capacity(encoded.len() * 4), small: vec![[0; 8]; encoded.len().min(SMALL_MAX)] };
     writer
         .put_message(ProtobufReader::new(encoded), PROFILE)
-        .map_err(|fault| StatusError::internal(format!("marshal message: {fault}")))?;
+        .map_err(|fault| StatusError::internal(format!("internal error: cannot convert the profile to JSON: {fault}")))?;
     Ok(writer.out)
 }
 
@@ -85,7 +85,7 @@ impl Writer {
                 self.out.push(b'"');
                 self.out.extend_from_slice(name.as_bytes());
                 self.out.extend_from_slice(b"\":[");
-                // Remove the `[` that was just written, unless the field is a list.
+                // A `[` was just written after the field name, in case the field is a list. Remove it if the field is not a list.
                 self.out.truncate(self.out.len() - usize::from(open_list == 0));
             }
             match kind {

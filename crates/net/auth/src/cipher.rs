@@ -1,8 +1,8 @@
 //! Encrypts and authenticates the values that clients store for the server, such as session cookies.
 //!
-//! The server keeps no state about them: any process that knows the secret can open a sealed value. The cipher is AES-256-GCM with a random
-//! nonce, and its key is derived with HKDF-SHA256. A sealed text is the URL-safe base64 of a version byte, the nonce and the encrypted JSON.
-//! Browsers keep these texts across upgrades, so the format must stay readable.
+//! The server keeps no state about these values: any process that knows the secret can decrypt them. The cipher is AES-256-GCM with a
+//! random nonce, and its key is derived with HKDF-SHA256. The encrypted text is the URL-safe base64 of a version byte, the nonce and the
+//! encrypted JSON. Browsers keep these texts across upgrades, so the format must stay readable.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 const VERSION: u8 = 1;
 
-/// A key that encrypts and authenticates ("seals") a value as text for a cookie, and decrypts ("opens") that text again.
+/// A key that encrypts and authenticates a value as text for a cookie, and decrypts that text again.
 #[derive(Debug)]
 pub struct CookieCipher {
     key: RandomizedNonceKey,
@@ -32,8 +32,8 @@ impl CookieCipher {
         Some(Self { key: RandomizedNonceKey::new(&AES_256_GCM, &key).ok()? })
     }
 
-    /// Seals `value`. The text opens only with the same `purpose`, which is authenticated but not stored. Returns `None` if serialisation or
-    /// encryption fails.
+    /// Encrypts `value` as text for a cookie. `purpose` names what the text is for. It is not stored in the text, but decryption succeeds
+    /// only with the same `purpose`. Returns `None` if serialisation or encryption fails.
     pub fn seal<T: Serialize>(&self, purpose: &[u8], value: &T) -> Option<String> {
         let mut bytes = serde_json::to_vec(value).ok()?;
         let nonce = self.key.seal_in_place_append_tag(Aad::from(purpose), &mut bytes).ok()?;
@@ -41,7 +41,8 @@ impl CookieCipher {
         Some(URL_SAFE_NO_PAD.encode([&[VERSION][..], nonce, &bytes].concat()))
     }
 
-    /// Opens a sealed text. Returns `None` if it is malformed, was modified, or was sealed with another key or purpose.
+    /// Decrypts the text of a cookie. Returns `None` if it is malformed, was modified, or was encrypted with another key or another
+    /// `purpose`.
     pub fn open<T: DeserializeOwned>(&self, purpose: &[u8], text: &str) -> Option<T> {
         let sealed = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (&VERSION, sealed) = sealed.split_first()? else { return None };

@@ -36,13 +36,13 @@ flamelake_config::section! {
 }
 
 impl SignOnConfig {
-    /// Checks that the keys are consistent, without contacting the provider. `has_tokens` says whether `auth.tokens-file` is set.
-    pub fn check(&self, has_tokens: bool) -> anyhow::Result<()> {
+    /// Checks that the keys are consistent, without contacting the provider. `has_tokens_file` says whether `auth.tokens-file` is set.
+    pub fn check(&self, has_tokens_file: bool) -> anyhow::Result<()> {
         if self.issuer_url.is_empty() {
             return Ok(());
         }
-        ensure!(has_tokens, "auth.oidc.issuer-url needs auth.tokens-file, which says what each group may do");
-        ensure!(!self.client_id.is_empty(), "auth.oidc.issuer-url needs auth.oidc.client-id");
+        ensure!(has_tokens_file, "auth.oidc.issuer-url needs auth.tokens-file to be set too, because that file defines the rights of each group of users");
+        ensure!(!self.client_id.is_empty(), "auth.oidc.issuer-url needs auth.oidc.client-id to be set too");
         for (key, text) in [("issuer-url", &self.issuer_url), ("external-url", &self.external_url)] {
             let is_url =
                 url::Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());

@@ -32,7 +32,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 /// Moves the credentials of Datadog's profilers into the `Authorization` and tenant headers (docs/agents.md#datadog). These profilers
 /// cannot set custom headers. Some send the user and password of their URL, the Java profiler sends `DD_API_KEY`, and the Node.js profiler
 /// sends only `DD_EXTERNAL_ENV`.
-pub fn translate_datadog_credentials(headers: &mut HeaderMap, has_tenants: bool) {
+pub fn translate_datadog_credentials(headers: &mut HeaderMap, is_multi_tenant: bool) {
     let key = headers.remove("dd-api-key");
     let environment = headers.remove("datadog-external-env");
     let entries = environment.iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
@@ -46,7 +46,7 @@ pub fn translate_datadog_credentials(headers: &mut HeaderMap, has_tenants: bool)
         basic.set_sensitive(true);
         headers.entry(header::AUTHORIZATION).or_insert(basic);
     }
-    if let Some(user) = find_basic_user(headers).filter(|_| has_tenants) {
+    if let Some(user) = find_basic_user(headers).filter(|_| is_multi_tenant) {
         headers.entry(TENANT_HEADER).or_insert(user);
     }
 }

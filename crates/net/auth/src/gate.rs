@@ -1,4 +1,4 @@
-//! The interface through which the access check of a request looks up the tenants and tokens that operators manage with the admin API.
+//! Lets the access check of a request look up tenants and tokens. It covers those that operators manage through the admin API.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::{Right, TokenGrant};
 
-/// Clients sometimes send their token as the tenant name by mistake. Only names of at least this length are checked for that, so usual
-/// requests need no extra hashing.
+/// Minimum length at which a tenant name is checked for being a token. Clients sometimes send their token as the tenant name by mistake.
+/// The check hashes the name, so it is skipped for the short names of usual requests.
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a token that the client put there by mistake.
@@ -43,8 +43,8 @@ pub struct StoredToken {
     pub author: TokenAuthor,
 }
 
-/// The kind of caller that stored a token through the admin API. A caller can store any hash as a token, even the hash of another tenant's
-/// name or token. So only tokens stored by an operator may affect the requests of other tenants.
+/// The kind of caller that stored a token through the admin API. A caller submits only a hash, which could be the hash of another tenant's
+/// name or token. To prevent abuse of that, only the tokens that an operator stored may affect the requests of other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenAuthor {
     /// A caller with the right `admin` for all tenants.
@@ -55,22 +55,22 @@ pub enum TokenAuthor {
     Unknown,
 }
 
-/// Gives the access check of a request the data that the admin API has stored: tokens, and whether tenants are suspended or removed. All
-/// methods answer from memory.
+/// Provides the data from the admin API that is needed to admit a request: the stored tokens, and whether tenants are suspended or removed.
+/// All methods answer from memory.
 pub trait AccessDirectory: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
-    /// Returns the number of the tenant's current life. A tenant that is removed and created again under the same name starts a new life.
-    /// Returns `None` from when the erasure of a removed tenant starts until the tenant is created again.
+    /// Returns the generation number of a tenant, called its life. The number changes when a tenant is removed and created again under the
+    /// same name. Returns `None` if the erasure of a removed tenant has started and the tenant has not been created again.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
     fn record_request(&self, record: RequestRecord<'_>);
 }
 
-/// Detects that a tenant was removed while a request was running. It records which incarnation ("life") of each tenant name was current
-/// when the request was admitted. If the name is then used again, a slow request must not reach the new tenant's data.
+/// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must
+/// not reach that tenant's data. So this records the generation number that each tenant name had when the request was admitted.
 #[derive(Debug, Default)]
 pub struct TenantRemovalCheck {
     gate: Option<Arc<dyn AccessDirectory>>,

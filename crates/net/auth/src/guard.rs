@@ -27,13 +27,13 @@ pub enum RequiredAccess {
     AnyToken,
     /// The token must have this right.
     Needs(Right),
-    /// The token must have the right `query` or `admin`, and the tenant may be in any state. This is used to read a tenant's limits and
-    /// usage.
+    /// The token must have the right `query` or `admin`. The request is allowed even for a suspended or removed tenant. This is for the
+    /// paths that show a tenant's limits and usage.
     Account,
     /// The token must have the right `admin` for all tenants, because these paths can create tokens for any tenant.
     Operator,
-    /// The token must have the right `admin`. If it has it only for some tenants, the handler must restrict itself to
-    /// [`AdmittedRequest::own_tenants`].
+    /// The token must have the right `admin`, for all tenants or only for some. In the second case, the request handler must act only on
+    /// the tenants in [`AdmittedRequest::own_tenants`].
     TenantAdmin,
 }
 
@@ -84,13 +84,14 @@ pub struct AdmittedRequest {
     pub caller_name: Option<Arc<str>>,
     /// The tenants whose metrics this caller may see.
     pub visible_tenants: VisibleTenants,
-    /// The tenants that the caller may administer. Set only for [`RequiredAccess::TenantAdmin`] paths, and `None` for an operator.
+    /// The tenants that the caller may administer. It is set only for paths that require [`RequiredAccess::TenantAdmin`]. It is `None` for
+    /// an operator, who may administer all tenants.
     pub own_tenants: Option<Vec<TenantId>>,
     /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
     pub lives: TenantRemovalCheck,
 }
 
-/// What [`AccessGuard::admit`] has found out about a request before it checks whether the tenants are suspended or removed.
+/// The facts about a request that [`AccessGuard::admit`] passes on to the check for suspended or removed tenants.
 #[derive(Clone, Copy, Debug)]
 struct RequestFacts {
     tenancy: Tenancy,
@@ -109,15 +110,15 @@ struct CallerIdentity {
 }
 
 impl AccessGuard {
-    /// Creates a guard that requires tokens. `access` returns what a path requires. For unknown paths it should return the strictest
+    /// Creates a guard that requires tokens. `access_for_path` returns what a path requires. For unknown paths it should return the strictest
     /// access.
-    pub fn new(tokens: Arc<TokensFile>, access: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
-        Self::build(Some(tokens), access, OperatorPolicy::Local, registry)
+    pub fn new(tokens: Arc<TokensFile>, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
+        Self::build(Some(tokens), access_for_path, OperatorPolicy::Local, registry)
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
-    pub fn without_tokens(operators: OperatorPolicy, access: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
-        Self::build(None, access, operators, registry)
+    pub fn without_tokens(operators: OperatorPolicy, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
+        Self::build(None, access_for_path, operators, registry)
     }
 
     fn build(
@@ -135,15 +136,15 @@ impl AccessGuard {
         Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None }
     }
 
-    /// Also accepts the sessions of signed-in users, which `seal` decrypts. `None` means that single sign-on is disabled.
-    pub fn with_sign_on(self, seal: Option<Arc<SessionSealer>>) -> Self {
-        Self { sign_on: seal, ..self }
+    /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
+    pub fn with_sign_on(self, session_cipher: Option<Arc<SessionSealer>>) -> Self {
+        Self { sign_on: session_cipher, ..self }
     }
 
-    /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `gate`
+    /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `directory`
     /// provides that data.
-    pub fn with_access_directory(self, gate: Arc<dyn AccessDirectory>) -> Self {
-        Self { gate: Some(gate), ..self }
+    pub fn with_access_directory(self, directory: Arc<dyn AccessDirectory>) -> Self {
+        Self { gate: Some(directory), ..self }
     }
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
@@ -189,8 +190,8 @@ impl AccessGuard {
             .filter(|_| required == RequiredAccess::TenantAdmin)
             .and_then(|identity| find_own_tenants(identity, tenancy))
             .map(<[_]>::to_vec);
-        // List the tenants whose removal must stop this request while it runs. The list is empty for an operator's request, because that
-        // request may itself remove a tenant.
+        // List the tenants to watch: if one of them is removed while this request runs, the request is stopped. The list is empty for an
+        // operator's request, because that request may itself remove a tenant.
         let served = match (required, tenancy) {
             (
                 RequiredAccess::Open
@@ -216,9 +217,11 @@ impl AccessGuard {
         ((self.access)(request.uri().path()), self.find_name(request.headers()))
     }
 
-    /// Whether the tenant header contains a token. Tenant names appear in messages, metrics and paths, so a misplaced token must never
-    /// become a tenant name. Tokens stored by customers are ignored here: a customer could store the hash of another tenant's name, and so
-    /// get that tenant's requests refused.
+    /// Whether the client has put a token into the tenant header by mistake. Such a token must never become a tenant name, because tenant
+    /// names appear in messages, metrics and paths.
+    ///
+    /// Tokens that were stored by an administrator of only some tenants are ignored here. Such a user could store the hash of another
+    /// tenant's name, and so get that tenant's requests refused.
     fn names_a_token(&self, headers: &HeaderMap) -> bool {
         let Some(tenants) = headers.get(TENANT_HEADER) else { return false };
         let is_token = |word: &[u8]| {
@@ -231,8 +234,8 @@ impl AccessGuard {
         list_possible_secrets(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
-    /// Checks that the state of the request's tenants, such as a suspension, allows it. Also records the use of the token or the refusal,
-    /// which the admin API shows.
+    /// Refuses the request if the state of one of its tenants forbids it, for example because the tenant is suspended. Also records the use
+    /// of the token or the refusal, which the admin API shows.
     fn pass_gate(
         &self,
         gate: &dyn AccessDirectory,
@@ -265,7 +268,8 @@ impl AccessGuard {
             caller.map_or_else(|| self.find_name(headers), |caller| Some(Arc::clone(&caller.token.as_ref()?.name)));
         let token = token.as_deref().unwrap_or_default();
         if port.is_routed() && (refusal.is_some() || !token.is_empty()) {
-            // Sessions are not recorded by hash, because each sign-in creates a new one and the list of tokens does not show them.
+            // Record the hash only for a token, and not for the session of a signed-in user. Each sign-in creates a new session, and the
+            // admin API's list of tokens does not show sessions.
             let secret =
                 credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
@@ -296,8 +300,8 @@ impl AccessGuard {
         let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
-        // The tokens file takes precedence in two cases. One is that the tokens of the admin API cannot be read. The other is that the same
-        // hash was stored by a customer, who administers only some tenants.
+        // The tokens file overrides a token stored through the admin API in two cases. The first is that the stored tokens cannot be read.
+        // The second is that the stored token was created by a user who administers only some tenants.
         let is_unreadable = grant.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable);
         if (is_unreadable || author == TokenAuthor::Customer)
             && let Some(identity) = file.find(token)
@@ -453,7 +457,8 @@ impl AccessGuard {
     }
 }
 
-/// The tenants to which an identity is restricted, or `None` if it may access every tenant that this server can have.
+/// Returns the tenants to which a token or signed-in user is restricted. Returns `None` if there is no restriction, which includes a token
+/// for `anonymous` on a server without multi-tenancy.
 fn find_own_tenants(identity: &Identity, tenancy: Tenancy) -> Option<&[TenantId]> {
     match &identity.grant.tenants {
         TenantScope::Some(own) if tenancy == Tenancy::Multi || !own.contains(&TenantId::anonymous()) => Some(own),
@@ -474,8 +479,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<Call
 fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         RequiredAccess::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
-        // On a line of the tokens file in the older format, `admin` implies `delete` for all tenants, whichever tenants the line names. So
-        // check the token's tenants only if `delete` was granted explicitly.
+        // Check the token's tenants only if `delete` was granted explicitly. A line in the older format of the tokens file gets `delete`
+        // through `admin`. That implied right applies to all tenants, whichever tenants the line names.
         RequiredAccess::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         RequiredAccess::Needs(Right::Admin)
         | RequiredAccess::AnyToken

@@ -1,6 +1,7 @@
 //! Sessions of signed-in users, and the other values that a browser carries during sign-on.
 //!
-//! Each value is sealed together with its expiry time. No process stores sessions, and every process of a cluster can open them.
+//! Each value is encrypted together with its expiry time. The server does not store sessions, and every process of a cluster can decrypt
+//! them.
 
 use std::time::Duration;
 
@@ -25,8 +26,7 @@ pub struct User {
     pub groups: Vec<String>,
 }
 
-/// Encrypts ("seals") a value, such as a session, together with its expiry time. It decrypts ("opens") the value again only before that
-/// time.
+/// Encrypts a value, such as a user's session, together with its expiry time. It refuses to decrypt the value after that time.
 #[derive(Debug)]
 pub struct SessionSealer {
     cipher: CookieCipher,
@@ -47,10 +47,10 @@ impl SessionSealer {
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
         if secret.expose().chars().count() < min {
-            return Err(format!("needs at least {min} characters: generate a secret with `openssl rand -hex 32`"));
+            return Err(format!("auth.oidc.session-secret needs at least {min} characters: generate a secret with `openssl rand -hex 32`"));
         }
         let cipher = CookieCipher::derive(secret, KEY_SALT, b"key")
-            .ok_or("cannot be used to derive the encryption key for sessions")?;
+            .ok_or("cannot derive the encryption key for sessions from auth.oidc.session-secret")?;
         Ok(Self { cipher, clock })
     }
 
@@ -65,7 +65,7 @@ impl SessionSealer {
         self.cipher.seal(purpose.as_bytes(), &Expiring { expires_at_ms, value })
     }
 
-    /// Returns `None` if the text is invalid, has expired, or was sealed with another secret or for another purpose.
+    /// Decrypts a value. Returns `None` if the text is invalid, has expired, or was encrypted with another secret or another `purpose`.
     pub fn open<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
         let Expiring { expires_at_ms, value } = self.cipher.open(purpose.as_bytes(), text)?;
         (self.now_ms() < expires_at_ms).then_some(value)

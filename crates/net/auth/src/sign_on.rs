@@ -1,7 +1,7 @@
 //! Single sign-on through an OpenID Connect provider, using the authorization code flow with PKCE.
 //!
-//! The user gets a session, either as a cookie for the web UI or in place of a request token for the command line. The server keeps no
-//! state between the steps: the browser carries it in sealed form.
+//! The user gets a session. The web UI keeps it in a cookie, and the command line sends it in place of a request token. The server stores
+//! nothing between the steps of a sign-in, because the browser carries that state in encrypted form.
 
 mod claims;
 mod id_token;
@@ -28,18 +28,18 @@ use provider::{AuthorizationRequest, Provider};
 const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// How long the command line may take to fetch its session.
 const CODE_LIFETIME: Duration = Duration::from_secs(60);
-/// The name prefix of the cookies that hold a sealed [`PendingSignIn`]. Each sign-in has its own cookie, so that browser tabs do not
+/// The name prefix of the cookies that hold an encrypted [`PendingSignIn`]. Each sign-in has its own cookie, so that browser tabs do not
 /// interfere.
 const SIGN_IN_COOKIE_PREFIX: &str = "flamelake_sign_in";
 /// The maximum total size of the cookies of pending sign-ins, which is enough for ten. By default, nginx refuses a header above 8 kB.
 const SIGN_IN_COOKIES_BYTES_MAX: usize = 5000;
 /// The cookie that holds the user's name. Unlike the other cookies, it can be read by the scripts of the web UI.
 const USER_COOKIE: &str = "flamelake_person";
-/// The purposes with which [`PendingSignIn`] and [`SessionCode`] are encrypted. Decryption requires the same purpose, so one cannot be
-/// passed off as the other.
+/// The strings that are passed as `purpose` when a [`PendingSignIn`] or a [`SessionCode`] is encrypted. Decryption requires the same
+/// string, so a client cannot pass off one kind of value as the other.
 const SIGN_IN_PURPOSE: &str = "sign-in";
 const FETCH_PURPOSE: &str = "fetch";
-/// The maximum length of a sealed session. Browsers limit a cookie to 4096 bytes, including its name and attributes.
+/// The maximum length of an encrypted session. Browsers limit a cookie to 4096 bytes, including its name and attributes.
 const SESSION_BYTES_MAX: usize = 3800;
 /// The maximum length of the path to open after signing in. With a longer path, a [`PendingSignIn`] would not fit into a cookie.
 const RETURN_PATH_BYTES_MAX: usize = 2000;
@@ -70,15 +70,16 @@ struct PendingSignIn {
     command: Option<WaitingCommand>,
 }
 
-/// A `flamelake login` command that waits on a loopback port of the user's machine. Its PKCE challenge identifies it later.
+/// A `flamelake login` command that waits on a loopback port of the user's machine for the sign-in to finish. `challenge` is its PKCE
+/// challenge. Only this command knows the matching verifier, so only it can fetch the session.
 #[derive(Clone, Serialize, Deserialize)]
 struct WaitingCommand {
     port: u16,
     challenge: String,
 }
 
-/// The decrypted content of the code that the browser passes to `flamelake login`. The server exchanges the code for the session only if
-/// the command sends the PKCE verifier that matches `challenge`.
+/// The decrypted content of the sign-in code that the browser passes to `flamelake login`. The command sends that code back to the server.
+/// It gets the session only if it also sends the PKCE verifier that matches `challenge`.
 #[derive(Serialize, Deserialize)]
 struct SessionCode {
     session: String,
@@ -141,7 +142,7 @@ impl SignOn {
         let seal = SessionSealer::new(&config.session_secret, Arc::clone(clock));
         Ok(Some(Self {
             provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
-            sealer: Arc::new(seal.map_err(|problem| anyhow::anyhow!("auth.oidc.session-secret {problem}"))?),
+            sealer: Arc::new(seal.map_err(anyhow::Error::msg)?),
             tokens: Arc::clone(tokens),
             session_lifetime: config.session_lifetime,
             is_secure: config.external_url.starts_with("https://"),
@@ -191,8 +192,8 @@ impl SignOn {
         Ok(response)
     }
 
-    /// Completes a sign-in when the provider redirects back. Sets the session cookie, or redirects to the waiting command with a code for
-    /// the session.
+    /// Completes a sign-in when the identity provider redirects the browser back. For the web UI, it sets the session cookie. For
+    /// `flamelake login`, it redirects the browser to that command's local port, with a code that the command exchanges for the session.
     #[boxed]
     pub async fn callback(&self, params: CallbackParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
         let (sign_in_cookie, sign_in) = sign_in_cookies(headers)
@@ -244,7 +245,7 @@ impl SignOn {
     async fn identify(&self, params: CallbackParams, sign_in: &PendingSignIn) -> anyhow::Result<User> {
         let Some(code) = &params.code else { anyhow::bail!(params.refusal()) };
         let claims = self.provider.fetch_claims(code, &sign_in.verifier, &sign_in.nonce).await;
-        let claims = claims.context("the sign-in failed")?;
+        let claims = claims.context("the sign-in failed at the OpenID Connect provider")?;
         let name = claims.name();
         let groups = claims.groups(self.provider.groups_claim(), &self.tokens.groups());
         let groups = groups.with_context(|| {
@@ -253,7 +254,7 @@ impl SignOn {
         Ok(User { name, groups })
     }
 
-    /// Redeems the code of `flamelake login`, and returns the JSON body that contains its session.
+    /// Exchanges the sign-in code that `flamelake login` received from the browser for the user's session.
     pub fn redeem_login_code(&self, request: &SessionRequest) -> Result<Session, StatusError> {
         let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));

@@ -57,13 +57,13 @@ impl Tenants {
         }
     }
 
-    /// Returns the single tenant of a read that cannot merge tenants. Otherwise fails with an `invalid_argument` error that names the read
-    /// as `what`.
-    pub fn single_for_read(&self, what: &str) -> Result<&TenantId, StatusError> {
+    /// Returns the only tenant of a request, for a query that does not support several tenants. Fails with `invalid_argument` if the
+    /// request names more or fewer. `query_name` names the query in that error.
+    pub fn single_for_read(&self, query_name: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
-                "{what} takes exactly one tenant, but the request names {}",
+                "{query_name} takes exactly one tenant, but the request names {} in the header X-Scope-OrgID",
                 tenants.len()
             ))),
         }

@@ -22,8 +22,8 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const PREFIX: &str = "flk_";
 const DELETED_MAX: usize = 10_000;
 const TOKEN_RANDOM_BYTES: usize = 32;
-/// Starts a line that grants exactly the rights that it names. A legacy line without this prefix predates `write-settings` and `delete`, so
-/// its `query` implies `write-settings` and its `admin` implies `delete`.
+/// The prefix of a line in the tokens file that grants exactly the rights that it names. A line without it has the older format, from
+/// before the rights `write-settings` and `delete` existed. On such a line, `query` implies `write-settings`, and `admin` implies `delete`.
 const EXACT_PREFIX: &str = "sha256:";
 
 type Hash = [u8; 32];
@@ -31,7 +31,7 @@ type Hash = [u8; 32];
 /// Starts a line that defines the rights of a group.
 const GROUP_PREFIX: &str = "group:";
 
-/// The token or group to which a line applies.
+/// The token or user group to which a line of the tokens file applies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Holder {
     Token(Hash),
@@ -206,8 +206,8 @@ impl TokensFile {
         groups
     }
 
-    /// Combines the rights and tenants of all the user's groups. If some groups have the `needed` right, only those count. Otherwise a
-    /// right that one group has would extend to the tenants of another group.
+    /// Combines the rights and tenants of the groups that a signed-in user belongs to. If any of them has the `needed` right, the groups
+    /// without it are ignored. This keeps a right of one group from extending to the tenants of another group.
     pub(crate) fn identify_user(&self, user: &User, needed: Option<Right>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));

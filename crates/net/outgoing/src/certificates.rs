@@ -16,18 +16,18 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 /// certificate.
 #[derive(Clone, Debug, Default)]
 pub struct Certificates {
-    /// The TLS configuration for custom CA certificates. It replaces reqwest's whole configuration, so it includes the
-    /// client certificate.
+    /// The TLS configuration that trusts custom CA certificates, if any are set. It also contains the client certificate, because reqwest
+    /// ignores its other TLS settings when it gets this configuration.
     own_trust: Option<ClientConfig>,
     identity: Option<Identity>,
 }
 
 impl Certificates {
-    /// Parses PEM data. `trusted` replaces the system's CA certificates. `identity` contains a client certificate and
+    /// Parses PEM data. `trusted_ca_pem` replaces the system's CA certificates. `client_cert_and_key_pem` contains a client certificate and
     /// its private key.
-    pub fn from_pem(trusted: Option<&[u8]>, identity: Option<&[u8]>) -> anyhow::Result<Self> {
-        let own_trust = trusted.map(|trusted| configure(trusted, identity)).transpose()?;
-        Ok(Self { own_trust, identity: identity.map(Identity::from_pem).transpose()? })
+    pub fn from_pem(trusted_ca_pem: Option<&[u8]>, client_cert_and_key_pem: Option<&[u8]>) -> anyhow::Result<Self> {
+        let own_trust = trusted_ca_pem.map(|trusted_ca_pem| configure(trusted_ca_pem, client_cert_and_key_pem)).transpose()?;
+        Ok(Self { own_trust, identity: client_cert_and_key_pem.map(Identity::from_pem).transpose()? })
     }
 
     pub(crate) fn apply(&self, builder: ClientBuilder) -> ClientBuilder {
@@ -70,8 +70,9 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.usual.verify_server_cert(own, chain, name, ocsp, now) {
-            // OpenSSL marks self-signed certificates as CAs, which webpki rejects for a server. Accept one that is
-            // explicitly trusted. webpki has already checked its validity period before it returns this error.
+            // Accept a self-signed server certificate that the user explicitly trusts. OpenSSL marks such certificates as CAs, and the
+            // verifier, webpki, rejects a CA as a server certificate. webpki has already checked the validity period when it returns this
+            // error.
             Err(Error::InvalidCertificate(CertificateError::Other(why)))
                 if format!("{why:?}").contains("CaUsedAsEndEntity") && self.trusted.iter().any(|it| it == own) =>
             {

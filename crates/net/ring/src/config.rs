@@ -22,8 +22,9 @@ flamelake_config::section! {
         /// Lifetime of a member's lease in etcd, which the member renews three times in this period. When the lease expires, the member
         /// gets no new pushes, blocks or tenants to work on. Minimum: 2s.
         "ring.lease-ttl" => pub lease_ttl: Duration = Duration::from_secs(5),
-        /// How long a member may be without a lease before it counts as lost. Another ingester then recovers the member's write-ahead log,
-        /// if that log is in the bucket. A member without a log is removed. A short time can cause some unnecessary work, but no data loss.
+        /// How long after its etcd lease has expired a cluster member counts as lost. Another ingester then recovers the member's
+        /// write-ahead log, if that log is in the bucket. A member without a log is removed. A short time can cause some unnecessary work,
+        /// but no data loss.
         "ring.forget-after" => pub forget_after: Duration = Duration::from_secs(5),
         /// How long to keep using the previous member list when most members disappear from etcd at once.
         "ring.drop-grace" => pub drop_grace: Duration = Duration::from_secs(120),

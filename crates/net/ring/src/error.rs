@@ -4,11 +4,11 @@ use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::member::MemberId;
 
-/// An error from the store that lists the processes of the cluster: etcd, or its in-memory replacement.
+/// An error from the store that holds the cluster's member list. That store is etcd, or an in-memory replacement for it.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The store is unreachable, timed out or closed the stream. The call can be retried.
-    #[error("{action}: {message}")]
+    #[error("cannot {action}: {message}")]
     Unavailable {
         /// The operation that failed.
         action: &'static str,
@@ -16,13 +16,13 @@ pub enum StoreError {
         message: String,
     },
     /// A watch cannot start, because the store has discarded (compacted) the history of changes after this revision. List the keys again.
-    #[error("cannot watch the member list from revision {after}: etcd has compacted that revision")]
+    #[error("cannot watch the member list from revision {after}: etcd has compacted that revision, so the whole list must be read again")]
     Compacted {
         /// The revision after which the watch was to start.
         after: i64,
     },
     /// The store rejected the user, password or certificate, or the user lacks permissions on the prefix.
-    #[error("{action}: not allowed: {message}; check the etcd credentials (ring.etcd.*) and their permissions")]
+    #[error("cannot {action}: not allowed: {message}; check the etcd credentials (ring.etcd.*) and their permissions")]
     Denied {
         /// The operation that failed.
         action: &'static str,
@@ -53,7 +53,7 @@ pub enum RingError {
     #[error("ring: {0}")]
     Refused(String),
     /// The transaction kept conflicting with concurrent changes by other members.
-    #[error("ring: the update conflicted with concurrent changes by other members; try again")]
+    #[error("ring: the update of the cluster's member list conflicted with concurrent changes by other members; try again")]
     Contended,
     /// The configuration is invalid.
     #[error("ring: {0}")]

@@ -54,8 +54,9 @@ impl EtcdStore {
     }
 }
 
-/// Temporary errors for which etcd uses the status codes of a permanent refusal. One cause is a new etcd node (a learner) that is still
-/// catching up. Another is a login from before a change of users or a restart. A retry on another endpoint or with a new login succeeds.
+/// The messages of temporary etcd errors whose status code suggests a permanent refusal. The first comes from a new etcd node that is still
+/// catching up. The others mean that this client logged in before etcd restarted or its users changed. A retry on another endpoint or with
+/// a new login succeeds.
 const TRANSIENT_ERRORS: [&str; 3] =
     ["rpc not supported for learner", "revision of auth store is old", "invalid auth token"];
 
@@ -69,7 +70,8 @@ fn store_error(action: &'static str, error: &Error) -> StoreError {
         Error::GRpcStatus(status) if TRANSIENT_ERRORS.iter().any(|text| has_message(error, text)) => {
             StoreError::Unavailable { action, message: status.message().to_owned() }
         }
-        // InvalidArgument (wrong password), PermissionDenied, FailedPrecondition (authentication is disabled), Unauthenticated.
+        // These gRPC status codes mean that access is denied: 3 InvalidArgument (wrong password), 7 PermissionDenied, 9 FailedPrecondition
+        // (authentication is disabled) and 16 Unauthenticated.
         Error::GRpcStatus(status) if matches!(i32::from(status.code()), 3 | 7 | 9 | 16) => {
             StoreError::Denied { action, message: status.message().to_owned() }
         }
@@ -168,7 +170,7 @@ impl MemberStore for EtcdStore {
                 }
             }
         };
-        self.call("commit", commit).await
+        self.call("commit a change to the member list", commit).await
     }
 }
 

@@ -16,37 +16,37 @@ impl RingHash {
         Self::of(&[b"service", tenant.as_str().as_bytes(), service.as_bytes()])
     }
 
-    /// The key that assigns a block to a store-gateway.
+    /// The position on the hash ring that decides which store-gateway serves a block.
     pub fn for_block(block: Ulid) -> Self {
         Self::of(&[b"block", &block.to_bytes()])
     }
 
-    /// The key that assigns a tenant to a compactor.
+    /// The position on the hash ring that decides which compactor works on a tenant.
     pub fn for_tenant(tenant: &TenantId) -> Self {
         Self::of(&[b"tenant", tenant.as_str().as_bytes()])
     }
 
-    /// The ring position from which the ingesters of a tenant are chosen. It differs from [`for_tenant`](Self::for_tenant), which chooses
-    /// the compactor, because one process can be both an ingester and a compactor.
+    /// The position on the hash ring at which the search for a tenant's ingesters starts. It differs from [`for_tenant`](Self::for_tenant),
+    /// which chooses the tenant's compactor. Otherwise a process that runs both roles would tend to get both jobs for the same tenant.
     pub fn for_first_ingester(tenant: &TenantId) -> Self {
         Self::of(&[b"home", tenant.as_str().as_bytes()])
     }
 
     /// A hash of a service and an ingester's id. Sorting a tenant's ingesters by this hash chooses the ingester for the service (rendezvous
     /// hashing).
-    pub fn for_service_and_member(service: &str, id: &str) -> Self {
-        Self::of(&[b"service and member", service.as_bytes(), id.as_bytes()])
+    pub fn for_service_and_member(service: &str, member_id: &str) -> Self {
+        Self::of(&[b"service and member", service.as_bytes(), member_id.as_bytes()])
     }
 
     /// A hash of a tenant and a cluster member's id. Comparing these hashes chooses the member for the tenant (rendezvous hashing). It is
     /// used for roles that have no positions on the hash ring.
-    pub fn for_tenant_and_member(tenant: &TenantId, id: &str) -> Self {
-        Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), id.as_bytes()])
+    pub fn for_tenant_and_member(tenant: &TenantId, member_id: &str) -> Self {
+        Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), member_id.as_bytes()])
     }
 
-    /// The ring position that decides which ingester recovers the write-ahead log of the dead process `id`.
-    pub fn for_member(id: &str) -> Self {
-        Self::of(&[b"member", id.as_bytes()])
+    /// The ring position that decides which ingester recovers the write-ahead log of the dead process `member_id`.
+    pub fn for_member(member_id: &str) -> Self {
+        Self::of(&[b"member", member_id.as_bytes()])
     }
 
     fn of(parts: &[&[u8]]) -> Self {

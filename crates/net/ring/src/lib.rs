@@ -1,17 +1,18 @@
-//! Cluster membership: which members exist, which are alive, and what each one owns.
+//! Cluster membership: which server processes (members) exist, which are alive, and which services, blocks and tenants each one is
+//! responsible for.
 //!
-//! A reader's view was always true at some moment, and changes arrive in order. While etcd is down, members cannot join or leave, but
-//! nothing else changes (promise P6 in `ARCHITECTURE.md`). Data safety never depends on the ring: the ring decides which member *tries* to
-//! write, and put-if-absent decides which one wins.
+//! A process's copy of the member list may be outdated, but it was true at some moment, and changes arrive in order. While etcd is down,
+//! members cannot join or leave, but nothing else changes (promise P6 in `ARCHITECTURE.md`). Data safety never depends on the ring. The
+//! ring only decides which member *tries* to write, and a put-if-absent operation decides which write wins.
 //!
-//! This crate does not depend on the roles, the write-ahead log or the catalog. The model ([`RingSnapshot`], [`TokenRing`], [`choose_ring_tokens`])
-//! does no I/O.
+//! This crate does not depend on the roles, the write-ahead log or the catalog. The model ([`RingSnapshot`], [`TokenRing`],
+//! [`choose_ring_tokens`]) does no I/O.
 //!
 //! Terms that the modules use:
 //!
 //! - A *token* is a position on a consistent-hash ring. It has nothing to do with access tokens.
-//! - A member has two keys in the store: its *registration*, which stays until it is removed, and its *liveness record*, which disappears
-//!   when its lease expires.
+//! - A member has two keys in the store. Its *registration* stays until the member is removed. Its *liveness record* disappears when its
+//!   lease expires.
 //! - An *incarnation* is one run of a member's process. A process is *superseded* when another one registers under its id.
 //! - The *epoch* is a counter that rises whenever a member registers or is removed.
 

@@ -85,7 +85,8 @@ impl Role {
         }
     }
 
-    /// Whether processes with this role get their services, blocks or tenants by their tokens (positions on the hash ring).
+    /// Whether the consistent-hash ring assigns work to the processes with this role. That work is services for ingesters, blocks for
+    /// store-gateways, and tenants for compactors.
     pub fn uses_hash_ring(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
@@ -125,7 +126,7 @@ pub struct MemberAnnouncement {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
-    /// The tenants and services whose pushes this process has found too heavy for a single ingester.
+    /// The tenants and services that, according to this process, push too much data for one ingester and must be spread over several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spreads: Vec<IngesterSpread>,
 }
@@ -151,12 +152,12 @@ pub struct Member {
     /// The location of the member's write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
-    /// If true, this ingester adds an entry (a mark) to a tenant's catalog while it holds rows of that tenant. Queries for tenants without
-    /// such an entry can skip it. If false, every query must be sent to this ingester.
+    /// Whether queries can skip this ingester for tenants of which it holds no rows. If true, the ingester keeps an entry, called an open
+    /// mark, in a tenant's catalog while it holds rows of that tenant. If false, every query must be sent to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_marks: bool,
-    /// The highest format version of catalogs and blocks that the member can read and that its settings allow. `None` in releases that
-    /// support only format 1.
+    /// The highest format version of catalogs and blocks that this member accepts, given both its Flamelake release and its settings.
+    /// `None` for releases that support only format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
     /// The highest format version of catalogs and blocks that the member's release can read, regardless of its settings. Read it through
@@ -181,8 +182,8 @@ impl Member {
         self.roles.contains(&role)
     }
 
-    /// The highest format version of catalogs and blocks that the member's release can read. Older releases do not report it: they read
-    /// format 2 if they set `storage_format`, and otherwise format 1.
+    /// The highest format version of catalogs and blocks that the member's Flamelake release can read. Older releases do not report this
+    /// version. For them, the result is 2 if they set `storage_format`, and otherwise 1.
     pub fn newest_readable_format_version(&self) -> u32 {
         self.reads_format.unwrap_or(if self.storage_format.is_some() { 2 } else { 1 })
     }
@@ -214,7 +215,7 @@ impl Member {
         }
         if member.tokens.len() > RING_TOKENS_PER_MEMBER_MAX {
             return Err(format!(
-                "the member record has {} tokens, more than the maximum of {RING_TOKENS_PER_MEMBER_MAX}",
+                "the member record has {} tokens (positions on the hash ring), more than the maximum of {RING_TOKENS_PER_MEMBER_MAX}",
                 member.tokens.len()
             ));
         }

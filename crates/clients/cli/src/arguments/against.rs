@@ -29,8 +29,8 @@ pub(crate) struct BaselineArgs {
 }
 
 impl BaselineArgs {
-    /// Returns the selector and the time range, in Unix milliseconds, of a comparison's baseline. `query` and `times` select the candidate,
-    /// which is compared with that baseline.
+    /// Returns the label selector and the time range of a comparison's baseline. `query` and `times` are the selector and the range of the
+    /// candidate, the profiles that are compared with the baseline. Times are Unix milliseconds.
     pub(crate) fn resolve(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;

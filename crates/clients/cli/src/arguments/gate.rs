@@ -11,8 +11,8 @@ use crate::output::terminal::{escape_line_breaks, print_to_stderr};
 /// The flags that define which cost increase counts as a regression.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct GateArgs {
-    /// End with exit code 4 if a function's cost grows by more than this share of the baseline's total cost: 2 or 2%. Growth that comes
-    /// from more requests does not count.
+    /// End with exit code 4 if a function's cost grows by more than this percentage of the baseline's total cost. Write 2 or 2%. Growth
+    /// that comes from more requests does not count.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(crate) fail_over: Option<f64>,
     /// End with exit code 3 if the profiles can neither confirm nor rule out growth above --fail-over.
@@ -31,8 +31,8 @@ impl GateArgs {
         Ok(())
     }
 
-    /// Applies `--fail-over` to a comparison. Returns the lines to print if the check passes, or an error that carries
-    /// the exit code.
+    /// Checks a comparison against `--fail-over`, the allowed growth in cost. Returns the lines to print if the check passes, or an error
+    /// that carries the exit code.
     pub(crate) fn decide(&self, found: &Comparison) -> anyhow::Result<Vec<String>> {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
         let outcome = found.describe_growth_check(most / 100.0, str::to_owned);
@@ -58,8 +58,8 @@ impl GateArgs {
                 format_change(work)
             )
         });
-        // Print the outcome line only if the response has the field `regressions`. The line depends on that field, and older servers do not
-        // send it.
+        // Print the line with the result of the check only if the server's response has the field `regressions`. The line is derived from
+        // that field, which older servers do not send.
         Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct StackArgs {
     /// Drop the stacks that have a matching frame.
     #[arg(long, global = true, value_name = "MATCH")]
     ignore: Vec<String>,
-    /// Remove the matching frames. Their own cost goes to their callers.
+    /// Remove the matching frames from each stack. Their self cost is added to their callers.
     #[arg(long, global = true, value_name = "MATCH")]
     hide: Vec<String>,
     /// Remove all frames that do not match.
@@ -29,7 +29,7 @@ pub(crate) struct StackArgs {
     /// End each stack at its innermost matching frame.
     #[arg(long, alias = "prune_from", global = true, value_name = "MATCH")]
     prune_from: Vec<String>,
-    /// What a frame stands for: function, package, file or line.
+    /// Level of detail of the stack frames: one frame per function, package, file or line.
     #[arg(long, global = true, value_name = "UNIT")]
     granularity: Option<String>,
     /// A whole filter, as the web UI shows it: 'own focus=checkout'.

@@ -28,15 +28,15 @@ pub(crate) enum Admin {
     Refused(ApiArgs),
     /// Show who has changed tenants, limits and tokens, the newest 50 changes first.
     Changes {
-        /// List only the changes older than this one, given by its number in the column `version`.
+        /// List only the changes before the change with this number. The numbers are in the column `version`.
         #[arg(long, value_name = "VERSION")]
         before: Option<u64>,
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Repair the tenants and tokens in the bucket after data loss, from the copies that running servers have in memory.
+    /// Restore lost tenants and tokens in the bucket, using the copies in the memory of running servers.
     Repair(ApiArgs),
-    /// Delete profiles permanently. A final report, the receipt, says whether any are left.
+    /// Delete profiles permanently. A final report says whether any matching profiles are left.
     #[command(subcommand)]
     Delete(delete::Delete),
 }

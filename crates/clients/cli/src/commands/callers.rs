@@ -15,8 +15,8 @@ use crate::view::View;
 pub(crate) struct Callers {
     #[command(flatten)]
     pub(super) function: FunctionArgs,
-    /// Smallest share of the function's cost that a caller must have to be shown. Default: what fits on the terminal, 0.5 in a
-    /// pipe.
+    /// Smallest percentage of the function's cost that a caller must have to be shown. Default: as many callers as fit on the terminal, or
+    /// 0.5 in a pipe.
     #[arg(long, value_name = "PERCENT")]
     min_percent: Option<f64>,
     /// Maximum number of caller levels shown.

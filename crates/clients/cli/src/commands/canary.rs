@@ -33,8 +33,8 @@ const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
 const PROFILE_TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 /// Delay before a failed push or query is retried.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Maximum number of profiles that are queued for their second read. If the queue overflows, which needs unusual flags,
-/// the oldest profiles are dropped from it.
+/// Maximum number of test profiles that wait to be queried a second time (`--again-after`). Above it, the oldest are dropped from the
+/// queue. That happens only with unusual flag values.
 const WAITING_MAX: usize = 10_000;
 
 #[derive(Debug, Args)]
@@ -172,9 +172,9 @@ enum Fault {
     Push(#[source] CallError),
     #[error("the canary's query for its test profile failed")]
     Query(#[source] CallError),
-    #[error("the server acknowledged the {} profile of {}, but a query does not find it", .age.word(), crate::time::format_utc(*.at_ms))]
+    #[error("the server acknowledged the {} profile of {}, but a query does not find it: the canary's test profile may be lost", .age.word(), crate::time::format_utc(*.at_ms))]
     Missing { age: Age, at_ms: i64 },
-    #[error("the {} profile of {} has the value {found}, not {value}", .age.word(), crate::time::format_utc(*.at_ms))]
+    #[error("the {} profile of {} has the value {found}, not {value} as the canary pushed it", .age.word(), crate::time::format_utc(*.at_ms))]
     Wrong { age: Age, at_ms: i64, value: i64, found: i64 },
 }
 

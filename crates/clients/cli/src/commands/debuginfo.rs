@@ -40,14 +40,14 @@ pub(crate) enum Debuginfo {
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {
-    /// ELF files: programs and libraries that are not stripped, or files written by `objcopy --only-keep-debug`. With --service:
-    /// source maps of JavaScript, or scripts that have them inline. For a folder, all such files in it are sent.
+    /// Files to upload: ELF programs and libraries that are not stripped, or files written by `objcopy --only-keep-debug`. With --service,
+    /// give JavaScript source maps or scripts with an inline source map instead. For a folder, all such files in it are sent.
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// The service that runs the JavaScript. Its maps apply to the profiles that arrive afterwards.
+    /// Service that runs the JavaScript. The source maps apply to its profiles that arrive after the upload.
     #[arg(long, requires = "service_version")]
     service: Option<String>,
-    /// The version of the service, as in the label of its profiles.
+    /// Version of the service that the source maps belong to. It must equal the version label of the service's profiles.
     #[arg(long, requires = "service", value_name = "VERSION")]
     service_version: Option<String>,
     /// Continue an interrupted upload. Without this flag, the file can be uploaded again only after the interrupted upload has expired on
@@ -100,8 +100,8 @@ struct Candidate {
 #[derive(Debug)]
 enum Content {
     Binary,
-    /// An ELF file that is not a program or library. For example, the tool `dwz` writes such files for debug information that several
-    /// binaries share.
+    /// An ELF file that is not a program or library, but may hold part of their debug information. For example, the tool `dwz` moves debug
+    /// information that several binaries share into such a file.
     Part,
     /// A source map. `script` is the path of its script, relative to the folder on the command line.
     Map {
@@ -210,7 +210,7 @@ impl Upload {
             Content::Skipped(why) => return Ok(Outcome::Skipped(format!("skipped: {why}"))),
             Content::Refused(why) => bail!("{why}"),
         };
-        ensure!(!bytes.is_empty(), "the file is empty");
+        ensure!(!bytes.is_empty(), "the file is empty, so it cannot be uploaded");
         self.upload_file(client, file, bytes.into(), of_map).await
     }
 
@@ -292,7 +292,8 @@ impl List {
             let finished = finished_ms.map(show_time).unwrap_or_default();
             let bytes = object.size_bytes;
             let note = object.note;
-            // Older servers report neither `is_used` nor a note, so it is unknown whether the file is used.
+            // Older servers send neither `is_used` nor a note. With such a server, it is unknown whether the uploaded file is used to name
+            // stack frames.
             let is_used = (object.is_used || !note.is_empty()).then_some(object.is_used);
             let used = is_used.map_or("?", |is_used| if is_used { "yes" } else { "no" });
             let text = if note.is_empty() { name.clone() } else { format!("{name}: {note}") };

@@ -20,9 +20,9 @@ use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
 use crate::target::Target;
 use crate::time::range;
 
-/// Number of functions to request. It is high, so that `--fail-over` also sees those that are not shown.
+/// Number of functions to request from the server. It is high, so that the check of `--fail-over` also covers functions that are not shown.
 const LIMIT: usize = 1_000;
-/// Maximum number of untested functions to list.
+/// Maximum number of functions to list as "could not be tested statistically".
 const UNJUDGED: usize = 10;
 
 /// Number of terminal lines to reserve for output other than the function rows.
@@ -54,7 +54,7 @@ pub(crate) struct Diff {
     /// Cost to compare: that of the function itself, or that including the functions it calls.
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
     by: By,
-    /// Confidence of the result. With 95%, at most one comparison in twenty lists a function that did not change.
+    /// Confidence level of the statistical test. With 95%, at most one comparison in twenty lists a function that did not change.
     #[arg(long, default_value = "95%", value_name = "PERCENT", value_parser = percent)]
     confidence: f64,
     /// Smallest change to report, as a share of the baseline's total.
@@ -124,7 +124,7 @@ impl Diff {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
-            ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
+            ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "the growth limit of --fail-over was not checked: {nothing}");
             bail!(ExitError::Empty(nothing));
         };
         let screen = Screen::for_stdout();
@@ -173,7 +173,7 @@ impl Diff {
             let why = found.unjudged.first().map_or("there are no profiles", |one| one.reason.as_str());
             let has_both = found.baseline.profiles > 0 && found.candidate.profiles > 0;
             let hint = if has_both { "; `flamelake query diff` needs only one profile on each side" } else { "" };
-            bail!("no function could be tested, so --fail-over was not checked: {why}{hint}");
+            bail!("no function could be tested statistically, so the growth limit of --fail-over was not checked: {why}{hint}");
         }
         Ok(())
     }

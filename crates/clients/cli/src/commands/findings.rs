@@ -63,7 +63,8 @@ impl Findings {
             Some(id) => {
                 let changed = client.set_dismissed(id.trim(), self.dismiss.is_some()).await?;
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
-                // Also list the service's findings, because only that response has the prices on which the cost estimates are based.
+                // Also request the list of the service's findings. Only that response contains the resource prices on which the cost
+                // estimates are based.
                 FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
             }
             None => self.list(&client).await?,

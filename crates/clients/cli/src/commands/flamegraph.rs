@@ -48,7 +48,7 @@ impl Flamegraph {
             let mut page = HtmlPage::from_calls(&report.callees, &report.total.value_unit);
             page.title = title_of(queries, &report);
             page.notes = report.notes.iter().map(|note| note.text.clone()).collect();
-            return std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()));
+            return std::fs::write(file, page.to_html()?).with_context(|| format!("cannot write {}", file.display()));
         }
         let table = || {
             let lines = 1 + view.count_note_lines(&report);

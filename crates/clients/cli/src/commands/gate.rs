@@ -52,7 +52,7 @@ pub(crate) struct Gate {
     /// Profile type: cpu, alloc, wall, or a part of the name that matches only one type. Default: CPU time.
     #[arg(long = "type", short = 't', value_name = "TYPE")]
     profile_type: Option<String>,
-    /// What the files measure, for formats that do not state it, as for flamelake push.
+    /// What the files measure, such as cpu or wall, if their format does not state it. Same values as --kind of flamelake push.
     #[arg(long)]
     kind: Option<String>,
     /// Output format.
@@ -87,9 +87,9 @@ struct GateDocument<'a> {
 
 impl Gate {
     pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
-        // An interrupted job must leave neither a server nor a folder behind, and must not pass.
+        // If the CI job is interrupted by a signal, stop the temporary server, delete its folder, and fail.
         let report = tokio::select! {
-            () = wait_for_stop_signal() => anyhow::bail!("ended by a signal before the builds were compared"),
+            () = wait_for_stop_signal() => anyhow::bail!("flamelake gate was ended by a signal before the builds were compared"),
             report = Box::pin(self.judge(server)) => report?,
         };
         self.print(report.clone())?;
@@ -148,7 +148,7 @@ impl Gate {
             page.title =
                 format!("{profile_type} per run: {} against {}", self.candidate.display(), self.baseline.display());
             page.notes = vec![report.describe_overall_outcome(str::to_owned)];
-            std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()))?;
+            std::fs::write(file, page.to_html()?).with_context(|| format!("cannot write {}", file.display()))?;
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
@@ -156,8 +156,8 @@ impl Gate {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }
-        // If garbage collection grew, try to explain it with allocation profiles. Errors are ignored, because most
-        // files have no allocation data.
+        // If the cost of garbage collection grew, try to explain that with allocation profiles. Errors are ignored, because most files have
+        // no allocation data.
         if worst.comparison.blames_garbage_collection()
             && let Ok(allocations) = runs.read("alloc", &filter, bound).await.map(Builds::judge)
             && let Some(same) = allocations.benchmarks.iter().find(|benchmark| benchmark.name == worst.name)

@@ -48,7 +48,7 @@ pub(crate) struct Import {
     /// User for basic authentication at the source server.
     #[arg(long, value_name = "USER")]
     source_user: Option<String>,
-    /// Password of that user. Prefer the variable: other users can see command lines.
+    /// Password of --source-user. Prefer the environment variable, because other users of this machine can see command lines.
     #[arg(long, env = "FLAMELAKE_SOURCE_PASSWORD", hide_env_values = true, value_parser = secret)]
     source_password: Option<Secret>,
     /// File that contains the password.
@@ -57,21 +57,21 @@ pub(crate) struct Import {
     /// Series to import: {namespace="shop"}.
     #[arg(long, short = 'q', default_value = "{}", value_name = "SELECTOR")]
     query: String,
-    /// Start of the range: 7d, 2026-11-22T15:00:00Z or Unix seconds. Rounded down to a whole step.
+    /// Start of the range: 7d, 2026-11-22T15:00:00Z or Unix seconds. Rounded down to a multiple of --step.
     #[arg(long, allow_hyphen_values = true)]
     from: String,
     /// End of the range, in the same formats. A step that ends later is left for the next run.
     #[arg(long, default_value = "now", allow_hyphen_values = true)]
     until: String,
-    /// Length of a step. Each process gets one merged profile per step and type.
+    /// Length of the time steps in which profiles are copied. The profiles of one process and type within a step are merged into one.
     #[arg(long, default_value = "1m", value_parser = step)]
     step: Duration,
     /// Maximum number of requests to the source server at the same time.
     #[arg(long, default_value_t = 4, value_name = "N")]
     parallel: usize,
-    /// File that records which steps are imported, so that a repeated import continues and counts nothing twice. Default: one file
-    /// for each pair of source and target in ~/.local/state/flamelake, or flamelake-import.jsonl in this folder if it belongs to the
-    /// same import.
+    /// File that records which time steps are imported, so that a repeated import continues and counts nothing twice. Default: a file in
+    /// ~/.local/state/flamelake for each pair of source and target server. If the current folder has a flamelake-import.jsonl of the same
+    /// import, that file is used instead.
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
@@ -92,8 +92,7 @@ impl Import {
         let step_ms =
             i64::try_from(self.step.as_millis()).context("--step is too long: use a duration such as 15s or 1m")?;
         let [start, end] = range("", &self.from, &self.until)?;
-        // Round the start down to a multiple of the step length. Otherwise, repeating the import with another `--from` would divide time at
-        // different boundaries.
+        // Round the start down to a multiple of `--step`. A repeated import with another `--from` then divides time at the same boundaries.
         let start = start - start.rem_euclid(step_ms);
         let what = serde_json::json!({
             "source": self.source, "tenant": self.source_tenant, "query": self.query, "step_ms": step_ms,
@@ -128,7 +127,8 @@ impl Import {
 }
 
 impl Import {
-    /// Opens the state file, so that this run continues earlier runs from any folder. `what` identifies the import.
+    /// Opens the file that records the progress of the import. By default, an interrupted import can then be continued from any working
+    /// folder. `what` holds the arguments that identify the import.
     fn progress(&self, mut what: Value) -> anyhow::Result<ProgressFile> {
         if let Some(file) = &self.state {
             return ProgressFile::open(file, &what);
@@ -140,9 +140,10 @@ impl Import {
             return Ok(file);
         }
         let Some(folder) = user_state_folder() else { return ProgressFile::open(here, &what) };
-        std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+        std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let file = folder.join(self.state_name());
-        // Progress is recorded per series, so an import with another selector can share the file.
+        // Leave the selector out of the import's identity. Progress is recorded per series, so an import with another selector can share
+        // the progress file.
         what.as_object_mut().and_then(|what| what.remove("query"));
         ProgressFile::open(&file, &what)
     }

@@ -32,7 +32,7 @@ impl List {
         let of_functions = queries.stacks.granularity == FrameGranularity::Function;
         ensure!(
             of_functions,
-            ExitError::Usage("list shows the lines of a function: leave out --granularity".to_owned())
+            ExitError::Usage("flamelake list always shows the lines of a function: leave out --granularity".to_owned())
         );
         let (function, others) = &self.function.find(view, queries).await?;
         let request = |of: &QueryClient| ReadingsRequest {

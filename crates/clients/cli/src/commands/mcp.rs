@@ -11,8 +11,8 @@ use super::ui::{FileServer, ServerCommandBuilder};
 use crate::desktop::wait_for_stop_signal;
 use crate::target::{Target, page};
 
-/// The default start of a query's time range when profiles come from files. The files get the time of this command's start, and an
-/// assistant may keep the command running for days.
+/// The default start of a query's time range when profiles come from files. These profiles are stored with the time at which this command
+/// started. The range is long, because an assistant may keep the command running for days.
 const FROM_OF_FILES: &str = "now-7d";
 
 #[derive(Debug, Args)]
@@ -39,8 +39,8 @@ impl Mcp {
         };
         match ended {
             Some(ended) => ended,
-            // The temporary server has been cleaned up. Exit directly, because a read from standard input cannot be cancelled and would
-            // keep the process alive until the assistant writes.
+            // The temporary server has been cleaned up, so exit the process at once. A normal return would hang until the assistant writes,
+            // because a pending read from standard input cannot be cancelled.
             None => std::process::exit(0),
         }
     }

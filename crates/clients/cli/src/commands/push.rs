@@ -67,7 +67,8 @@ pub(crate) struct Push {
     /// Samples per second, for formats that count samples of time.
     #[arg(long, default_value_t = 100, value_name = "HERTZ")]
     sample_rate: u32,
-    /// How long the profiler ran until now, for formats that do not state it: 30s. Without a duration, queries show totals but no rates.
+    /// Duration of the recording, such as 30s, for formats that do not state it. The recording is taken to end now. Without a duration,
+    /// queries show totals but no rates.
     #[arg(long, value_parser = crate::time::duration)]
     duration: Option<std::time::Duration>,
     /// Label of the series. Specify at least service_name. Can be repeated.
@@ -89,7 +90,7 @@ pub(crate) struct Push {
     target: Target,
 }
 
-/// A file to push, with the labels and kind from the command line or from its path.
+/// A file to push, with its labels and what it measures (`--kind`). Both come from the command line or from the file's path.
 #[derive(Debug)]
 struct PushInput {
     path: PathBuf,
@@ -115,7 +116,7 @@ pub(crate) struct SentRuns {
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
     let words = PossibleValuesParser::new(Format::ALL.map(Format::name));
-    words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format"))
+    words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format: --help lists the supported profile formats"))
 }
 
 /// The format of a pushed file, and messages about parts that were skipped or changed.
@@ -149,8 +150,8 @@ impl PushInput {
         self.fetched.clone().map_or_else(|| read(&self.path), unpack)
     }
 
-    /// Returns the decompressed file as pprof, so that its cumulative values can be subtracted, or `None` if its format does not allow
-    /// that. Also returns a path from which the label `__name__` is derived.
+    /// Returns the file's contents as pprof, so that its cumulative values can be subtracted from those of another file. Also returns a
+    /// file name from which the label `__name__` is derived. Returns `None` if the file's format does not allow subtraction.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| Format::detect(&plain).ok())? {
             Format::Pprof => Some((path.to_owned(), plain)),
@@ -215,7 +216,7 @@ impl PushInput {
         let load = |path: &PathBuf| {
             let (_, plain) = self
                 .subtractable(path, read(path)?.1)
-                .context("the previous file of this process changed while it was being pushed")?;
+                .context("cannot subtract the previous profile file of the same process, because that file changed while it was being pushed")?;
             anyhow::Ok((name(path), decode(&plain)?))
         };
         let earlier = self.earlier.as_ref().map(load).transpose()?;
@@ -278,7 +279,7 @@ fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
     for source in sources {
         let path = name(&source.path);
         let labels = source.labels();
-        match source.format().with_context(|| format!("push {path}"))? {
+        match source.format().with_context(|| format!("cannot push {path}"))? {
             Some(format) => {
                 profiles += 1;
                 print(&format!("would push {path} ({}){labels}\n", format.name()))?;
@@ -378,13 +379,13 @@ impl Push {
         let client = self.target.client()?;
         for file in &self.files {
             let source = PushInput::from_argument(file, self.clone()).await?;
-            source.send_file(&client).await.with_context(|| format!("push {}", name(file)))?;
+            source.send_file(&client).await.with_context(|| format!("cannot push {}", name(file)))?;
         }
         Ok(())
     }
 
-    /// Pushes a file, or each profile in a folder, with the current time and the given labels. Each file gets a
-    /// distinct `run` label, so that it counts as a separate process.
+    /// Pushes a file, or each profile in a folder, with the current time and the given labels. Each file gets its own value of the label
+    /// `run`, so that the server treats it as a separate process.
     pub(crate) async fn send_runs(
         path: &Path,
         labels: &[(&str, &str)],
@@ -420,7 +421,7 @@ impl Push {
         let bar_ref = &bar;
         let outcomes: Vec<_> = stream::iter(&sources)
             .map(|source| async move {
-                let outcome = source.send(client_ref).await.with_context(|| format!("push {}", name(&source.path)));
+                let outcome = source.send(client_ref).await.with_context(|| format!("cannot push {}", name(&source.path)));
                 if let Err(error) = &outcome {
                     bar_ref.println(escape_controls(&format!("{error:#}")));
                 }
@@ -512,8 +513,8 @@ impl Request {
     /// Sends the request, and returns the server's messages about parts that it skipped.
     async fn send(&self, client: &Client) -> Result<Vec<String>, CallError> {
         match self {
-            // The request can be empty. If a process's first file has only cumulative values, it is just subtracted from the next file and
-            // not stored.
+            // There may be nothing to send. If the first file of a process has only cumulative values, it is not stored. It is only
+            // subtracted from the next file.
             Self::Push(request) if request.series.is_empty() => Ok(Vec::new()),
             Self::Push(request) => client.push(request).await.map(|()| Vec::new()),
             Self::Post(post) => post.send(client).await,

@@ -39,7 +39,8 @@ pub(crate) struct Query {
     target: Target,
 }
 
-/// A subcommand of `query` as a top-level command, such as `flamelake top`. In this form, it exits with code 3 if nothing was found.
+/// Offers a subcommand of `flamelake query` as a top-level command, such as `flamelake top`. Unlike the subcommand, the top-level command
+/// always exits with code 3 if nothing was found.
 #[derive(Debug, Args)]
 pub(crate) struct TopLevel<Q: Args> {
     #[command(flatten)]
@@ -217,7 +218,7 @@ async fn execute(
     );
     ensure!(
         stacks.is_empty() || !has_no_filter,
-        ExitError::Usage(format!("this command cannot filter stacks: leave out {stacks}"))
+        ExitError::Usage(format!("this command cannot filter stacks: leave out the stack filter {stacks}"))
     );
     let view = View { screen, format, fail_if_empty, has_heading: has_heading || screen.is_terminal };
     let times = time::range("", &from, &until)?;

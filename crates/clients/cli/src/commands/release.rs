@@ -85,16 +85,16 @@ impl Release {
         let name = format!("{} {version}", self.service);
         match found.verdict {
             Verdict::Pass => Ok(()),
-            Verdict::Fail => bail!(ExitError::Check(format!("{name} has a regression"))),
-            Verdict::NotJudged => bail!(ExitError::Empty(format!("{name} was not judged"))),
+            Verdict::Fail => bail!(ExitError::Check(format!("the release {name} has a regression"))),
+            Verdict::NotJudged => bail!(ExitError::Empty(format!("the release {name} was not judged: the server could not check it for regressions"))),
             Verdict::Pending if self.wait => {
                 bail!(ExitError::Empty(format!(
-                    "{name} was not judged within --timeout {}",
+                    "the release {name} was not judged within --timeout {}: the server is still checking it for regressions",
                     format_duration(self.timeout)
                 )))
             }
             Verdict::Pending => {
-                bail!(ExitError::Empty(format!("{name} has no verdict yet: add --wait to wait for it")))
+                bail!(ExitError::Empty(format!("the release {name} has no verdict yet on whether it has a regression: add --wait to wait for it")))
             }
         }
     }
@@ -144,8 +144,8 @@ impl Release {
         let clock = SystemClock::shared();
         let mut told = String::new();
         let start_ns = clock.unix_nanos();
-        // The first request is not retried, so that a wrong address or token fails at once. Later requests are, so that
-        // the wait survives a server restart.
+        // Do not retry the first request, so that a wrong address or token fails at once. Later requests are retried, so that `--wait`
+        // survives a server restart.
         let mut latest: Result<_, CallError> = Ok(fetch().await?);
         loop {
             let left = self.timeout.saturating_sub(Duration::from_nanos((clock.unix_nanos() - start_ns).max(0) as u64));

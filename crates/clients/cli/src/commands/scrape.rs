@@ -50,7 +50,7 @@ pub(crate) struct Scrape {
     /// Label of all series. Can be repeated. By default, service_name is the name of the program, and instance its host and port.
     #[arg(long = "label", short = 'l', value_name = "NAME=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Profiles to fetch, separated by commas. Default: all that a program has.
+    /// Kinds of profile to fetch, separated by commas. Default: all kinds that the program serves.
     #[arg(long, value_delimiter = ',', ignore_case = true, value_name = "KINDS")]
     profiles: Vec<Kind>,
     /// Time between two profiles of a kind, which is also the length of a CPU profile. From 1s to 10m.

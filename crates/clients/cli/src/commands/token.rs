@@ -15,7 +15,7 @@ pub(crate) struct Token {
     /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
     #[arg(long = "right", required = true, value_name = "RIGHT")]
     rights: Vec<String>,
-    /// Who uses the token. Written at the end of the line as a note for people.
+    /// Name of the token's user. It is written as a note at the end of the line for auth.tokens-file.
     #[arg(long, default_value = "")]
     name: String,
     /// Make a token of 32 hexadecimal digits, which Datadog's profiler for Java requires of DD_API_KEY.

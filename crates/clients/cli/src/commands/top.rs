@@ -46,8 +46,8 @@ impl Top {
     }
 }
 
-/// Returns how many rows to request from the server. This is `rows` if the user gave it. Otherwise it is what fits on the screen for a
-/// table, and all rows for JSON and CSV.
+/// Returns how many rows to request from the server. This is `rows` if the user specified it. Otherwise, a table gets as many rows as fit
+/// on the screen, and JSON and CSV get all rows.
 fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> {
     Some(if view.format == Format::Table {
         view.rows(rows, other_lines).max(1)
@@ -61,8 +61,8 @@ fn count_further_lines(view: &View, report: &Report) -> usize {
     view.count_note_lines(report) + usize::from(report.prices.is_some())
 }
 
-/// Removes the prices from a report unless the output is a terminal. Scripts may read a piped table's columns by
-/// position, so it must not gain a cost column.
+/// Removes the prices from a report unless the output is a terminal. Prices would add a cost column to the table, which could break scripts
+/// that read columns by position.
 fn for_table(view: &View, report: &Report) -> Report {
     Report { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
 }

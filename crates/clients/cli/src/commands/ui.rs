@@ -105,7 +105,7 @@ impl FileServer {
             .spawn()
             .context("cannot start the temporary server")?;
         let mut greeting =
-            BufReader::new(process.stdout.take().context("cannot capture the temporary server's standard output")?)
+            BufReader::new(process.stdout.take().context("internal error: cannot capture the temporary server's standard output")?)
                 .lines();
         let line = tokio::time::timeout(START_WITHIN, greeting.next_line())
             .await
@@ -139,7 +139,7 @@ fn service_names(files: &[PathBuf]) -> Vec<String> {
             *name = service_name(file, parts);
         }
     }
-    // Names that are still equal come from the same path, so number them.
+    // If two service names are still equal, the same file was listed twice. Append a number to the later name.
     for at in 1..names.len() {
         let (before, rest) = names.split_at_mut(at);
         let own = rest[0].clone();

@@ -5,7 +5,8 @@ use super::terminal::Screen;
 /// Minimum width of a column of values.
 const VALUE_COLUMNS_MIN: usize = 9;
 
-/// Adapts a value that the server has formatted to the screen. Its unit comes from a profile, so it is escaped like a name.
+/// Prepares a value such as `12 µs`, which the server has formatted, for display on the screen. The text is escaped, because its unit comes
+/// from a profile and is untrusted.
 pub(super) fn value_text(text: &str, screen: &Screen) -> String {
     screen.escape_name(&text.replace('µ', screen.symbol("µ", "u"))).into_owned()
 }

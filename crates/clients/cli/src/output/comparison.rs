@@ -12,7 +12,7 @@ use super::share_changes::colour;
 use super::terminal::{Screen, print_to_stderr};
 use crate::time::show_range;
 
-/// Width of the columns before the function name, in a table without confidence intervals.
+/// Number of characters in a table row before the function name, if the table shows no confidence intervals.
 const COLUMNS: usize = 50;
 const COLUMNS_WITH_INTERVAL: usize = 67;
 /// Minimum terminal width for showing confidence intervals. Narrower terminals need the room for function names.

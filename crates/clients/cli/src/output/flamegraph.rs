@@ -69,8 +69,8 @@ pub(crate) fn flamegraph(tree: &[CallRow], cut: FrameLimits, screen: &Screen, li
     out
 }
 
-/// Keeps the `rows` heaviest frames and returns how many were removed. No frame loses its parent, because a parent is at least as heavy as
-/// its children, comes before them, and the sort is stable.
+/// Keeps the `rows` frames with the highest total cost, and returns how many frames were removed. The parent of a kept frame is always kept
+/// too. A parent costs at least as much as its child, and the stable sort keeps it first in a tie.
 fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
     let mut order: Vec<usize> = (0..frames.len()).collect();
     order.sort_by(|one, other| frames[*other].total.value.total_cmp(&frames[*one].total.value));
@@ -85,7 +85,8 @@ fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
     prune_call_tree(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
-/// Returns the frames as rows for JSON and CSV. `whole` is the total cost of all selected profiles, and provides the unit of the values.
+/// Returns the frames of a flame graph as rows for JSON and CSV. `whole` is the total cost of all selected profiles, from which the unit of
+/// the values is taken.
 pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Reading) -> Rows {
     let mut rows = Rows::new(&[
         "depth",

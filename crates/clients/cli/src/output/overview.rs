@@ -75,7 +75,7 @@ fn draw_kind(kind: &KindOverview, zone: Zone, screen: &Screen) -> String {
     out + &draw_functions(&kind.functions, screen)
 }
 
-/// Draws a sparkline. Each column shows the maximum of the steps that it covers, so that a spike stays visible.
+/// Draws a time series as a sparkline. If one column covers several values, it shows their maximum, so that a spike stays visible.
 fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
     let levels = Vec::from_iter(screen.symbol("▁▂▃▄▅▆▇█", "_.-=*#").chars());
     let highest_of = |steps: &[Option<f64>]| steps.iter().flatten().copied().reduce(f64::max);

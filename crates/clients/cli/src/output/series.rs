@@ -16,7 +16,7 @@ use super::terminal::Screen;
 const SPARKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const SPARKS_ASCII: [char; 8] = ['_', '.', ':', '-', '=', '+', '*', '#'];
 
-/// The series of one group, or of the whole selection if there are no groups.
+/// The time series for one line of the output. It covers one `--group-by` group, or all selected profiles if the query has no grouping.
 struct Line<'a> {
     labels: BTreeMap<String, String>,
     reading: &'a Reading,
@@ -58,7 +58,8 @@ pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Scree
     out
 }
 
-/// Returns one row per step with profiles, for JSON and CSV. The first and last steps are clipped to the query range.
+/// Returns the time series as rows for JSON and CSV, with one row per time step that has profiles. The first and last time steps are
+/// clipped to the query range.
 pub(crate) fn series_rows(report: &Report) -> Rows {
     let mut rows = Rows::new(&["timestamp_ms", "value", "labels", "from_ms", "reading", "reading_unit", "measure"]);
     for Line { labels, reading, values, sums } in lines(report) {

@@ -41,8 +41,8 @@ pub(crate) fn rows(changes: &[FunctionShares]) -> Rows {
     rows
 }
 
-/// Draws the first `rows` functions as a table for the terminal. Only the first column, the change in cost, has colours. The other columns
-/// are shares of the total, which also change when other functions do.
+/// Draws the first `rows` functions as a table for the terminal. Only the first column, the change in a function's cost, is coloured. The
+/// other columns show its share of the total, which also changes when only other functions change.
 pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
     let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
     let mut out =

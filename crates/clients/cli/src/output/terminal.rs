@@ -205,7 +205,8 @@ fn is_control(char: char) -> bool {
     char.is_control() || matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Escapes the characters for which `needs_escape` is true. It is called with each character and the text that starts at it.
+/// Escapes the characters of `text` for which `needs_escape` returns true. That callback gets each character, and the rest of the text from
+/// that character on.
 fn escape_where(text: &str, needs_escape: impl Fn(char, &str) -> bool) -> Cow<'_, str> {
     let Some(first) = text.char_indices().position(|(at, char)| needs_escape(char, &text[at..])) else {
         return Cow::Borrowed(text);

@@ -13,7 +13,7 @@ use super::canvas::{colour, value_columns, value_text};
 use super::rows::Rows;
 use super::terminal::Screen;
 
-/// Columns of a line before the name of the function, not counting the two values.
+/// Number of characters in a table row before the function name, not counting the two columns with costs.
 const TOP_COLUMNS: usize = 17;
 
 const YEAR: &str = "PER YEAR";

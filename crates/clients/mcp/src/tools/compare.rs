@@ -21,8 +21,7 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// A function that could not be tested statistically is mentioned only if its cost differs by at least this fraction of the baseline's
-/// total.
+/// Minimum cost difference for mentioning a function that could not be tested statistically. It is a fraction of the baseline's total cost.
 const UNJUDGED_MIN: f64 = 0.005;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -80,7 +79,8 @@ impl ToolCall for Compare {
     }
 }
 
-/// Derives the baseline from the argument `against`.
+/// Returns the profiles that serve as the baseline of a comparison. `text` is the tool's argument `against`, and `after` selects the
+/// profiles that are compared with the baseline.
 fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ToolError> {
     let [start, end] = after.range;
     let text = text.trim();
@@ -107,7 +107,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
 }
 
 fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: &Profiles) {
-    // Names are quoted. The units of amounts come from profiles too, so they are escaped.
+    // The summary contains untrusted text from profiles. `quote` handles the function names in it, and `escape` handles the units.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
     let per = if found.per_profile { " per profile" } else { found.amount_suffix() };

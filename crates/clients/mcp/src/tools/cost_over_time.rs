@@ -22,9 +22,9 @@ use crate::times::show;
 const POINTS: usize = 12;
 const POINTS_MAX: usize = 200;
 const STEP_MIN_MS: i64 = 15_000;
-/// Maximum number of groups, each of which becomes a column.
+/// Maximum number of values of the `group_by` label to show. Each value becomes a column of the answer.
 const GROUPS: usize = 5;
-/// Maximum number of groups in which a function is looked up. Each group takes one request.
+/// Maximum number of values of the `group_by` label for which a function's cost is queried. Each value needs one request.
 const GROUPS_SEARCHED_MAX: usize = 50;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -42,7 +42,7 @@ pub(super) struct CostOverTime {
     max_bytes: usize,
 }
 
-/// The series of one group, or of the whole selection.
+/// One column of the answer. It is the time series for one value of the `group_by` label, or for all selected profiles.
 struct Column {
     name: String,
     /// The cost over the whole time range. It tells the unit of `values`, and whether they are rates, averages or sums.
@@ -160,8 +160,8 @@ fn columns(report: &Report, label: Option<&str>) -> Vec<Column> {
     report.groups.iter().map(column).collect()
 }
 
-/// Returns the time series of a function's cost, one for each value of `label` under which the function runs, costliest first. The report
-/// `all` lists the label values.
+/// Returns one time series of the function's cost for each value of `label`, costliest first. Label values whose profiles lack the function
+/// are left out. The label values are taken from the report `all`.
 async fn function_columns(
     function: &str,
     profiles: &Profiles,

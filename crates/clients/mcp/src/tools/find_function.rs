@@ -96,8 +96,8 @@ impl ToolCall for FindFunction {
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
-            // Set `processes` to 1, so that `qualify_row` does not add the number of processes. That number describes the service and not
-            // the function.
+            // Keep `qualify_row` from adding the number of processes to the row, by passing 1 for it. That number applies to the whole
+            // service and not to this function.
             qualify_row(&mut row.json, &Reading { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }

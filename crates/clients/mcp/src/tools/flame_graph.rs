@@ -49,8 +49,8 @@ impl ToolCall for ExploreFlameGraph {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
         };
-        // The depth of the first listed frame. If a function is given, it is the root and is listed. The root of the whole graph is not a
-        // function, so it is skipped.
+        // The depth of the first frame to list. If the assistant named a function, that function is the root and is listed, so the depth is
+        // 0. Otherwise it is 1, because the root of the whole graph is not a function.
         let first = usize::from(found.is_none());
         let levels = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = ReadingsRequest {
@@ -103,8 +103,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Lists `levels` levels of the call tree, starting without indentation at depth `first`. Frames that cost less than `percent_min`
-    /// percent of the root are omitted.
+    /// Turns a call tree into indented rows. It lists `levels` levels, beginning at depth `first`, which gets no indentation. Frames that
+    /// cost less than `percent_min` percent of the root are omitted.
     pub(super) fn from_tree(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
         let last = first + levels - 1;
         let frames = prune_call_tree(tree, last, percent_min / 100.0);

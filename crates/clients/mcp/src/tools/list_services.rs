@@ -46,7 +46,8 @@ struct Ranking<'a> {
     services: Vec<&'a str>,
 }
 
-/// The costs of the services in one ranked list, in the requested time range and in the one before it.
+/// The costs of the services that are ranked by one measurement, such as CPU time. They are fetched for the requested time range and for
+/// the range before it.
 struct Costs {
     now: Report,
     /// The costs in the preceding period of the same length. A failure here does not fail the tool call.
@@ -133,8 +134,8 @@ async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes
     if types.is_empty() { Err(explain_empty(all, context).await) } else { Ok(types) }
 }
 
-/// Divides the services into ranked lists, one per measurement, and returns at least one list. If `wanted` names no profile type, each
-/// service is ranked by the most common measurement that it has, usually CPU time.
+/// Divides the services into ranked lists, with one list per measurement such as CPU time or memory. Returns at least one list. If `wanted`
+/// is empty, each service goes into the list of the first measurement that it has, usually CPU time.
 fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result<Vec<Ranking<'a>>, ToolError> {
     let mut stored: Vec<String> = types.values().flatten().cloned().collect();
     stored.sort();
@@ -143,7 +144,7 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     if !wanted.trim().is_empty() {
         names = vec![wanted.to_owned()];
     } else if with_types(all.clone(), "cpu", &stored).is_ok() {
-        // Try CPU time first. `group_types_by_measurement` does not put it first if it is stored only as sample counts.
+        // Rank by CPU time first. `group_types_by_measurement` would not list CPU time first if it is stored only as sample counts.
         names.insert(0, "cpu".to_owned());
     }
     let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();
@@ -166,8 +167,8 @@ async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, To
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
-    // If the server shortened the earlier time range because of a limit, treat the earlier costs as unknown. A service without profiles in
-    // the shortened range may still have run before it.
+    // If the server shortened the earlier time range because of a limit, treat the earlier costs as unknown. Otherwise, a service that ran
+    // only in the part that was cut off would look new.
     let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
         Some(cut) => Err(ToolError(cut.text.clone())),
         None => Ok(report),

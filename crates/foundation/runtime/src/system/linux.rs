@@ -19,7 +19,7 @@ fn machine_bytes() -> Option<u64> {
 
 /// The resident memory of the process that is not backed by files. `None` if the system does not report it.
 ///
-/// The memory guard calls this often, so it looks for one line and does not parse the whole file.
+/// The check of the memory limit calls this often. So it searches `/proc/self/status` for one line and does not parse the whole file.
 pub fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     kib(&status, "RssAnon:").or_else(|| kib(&status, "VmRSS:"))
@@ -81,7 +81,8 @@ fn cgroup_limits(groups: &Path, mounted: &Path) -> Vec<u64> {
         } else {
             continue;
         };
-        // A path with `..` is outside this cgroup namespace, so only the root is visible.
+        // If the cgroup's path contains `..`, the group is outside this process's cgroup namespace and cannot be read. Check only the root
+        // group then.
         let relative = Path::new(path.trim_start_matches('/'));
         let is_plain = relative.components().all(|part| matches!(part, std::path::Component::Normal(_)));
         let group = if is_plain { root.join(relative) } else { root.clone() };

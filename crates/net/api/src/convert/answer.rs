@@ -1,5 +1,5 @@
-//! Converts the query result of one ingester or store-gateway (a partial answer) to and from the protobuf messages of `flamelake.query.v1`.
-//! It also splits the result into chunks for streaming between processes.
+//! Converts the query result of one ingester or store-gateway to and from the protobuf messages of `flamelake.query.v1`. Such a result is
+//! called a partial answer. This module also splits it into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDots;
@@ -20,7 +20,8 @@ use crate::flamelake::query::v1::partial_result as kind;
 /// The maximum size of the data in one chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Encodes an answer as a sequence of chunks. The last chunk carries the end marker.
+/// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
+/// and the query's statistics.
 pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerChunk> {
     let mut rest = Bytes::from(v1::PartialResult::from(answer.result).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
@@ -33,19 +34,20 @@ pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerCh
     })
 }
 
-/// Reassembles an answer from its chunks. The answer is valid only once the end marker has arrived.
+/// Reassembles a query result that another process has streamed in chunks. The result is valid only once the last chunk, which carries an
+/// end marker, has arrived.
 #[derive(Debug)]
 pub struct AnswerAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// The tree nodes that the query asked for. This also holds the call tries (trees of call paths without costs) that the caller has
-    /// cached. The answer may refer to those by ID instead of sending them.
+    /// Which call tree nodes the query asked for. This request also holds the call tries that the querier has cached, so that the result
+    /// can refer to them by ID. A call trie is a call tree without its costs.
     demand: TopKRequest,
 }
 
 impl AnswerAssembler {
-    /// Creates an assembler for an answer to `query` of at most `bytes_max` encoded bytes.
+    /// Creates an assembler for the result of `query`. The encoded result may have at most `bytes_max` bytes.
     pub fn new(query: &PartialQuery, bytes_max: usize) -> Self {
         let demand =
             if let PartialQuery::TreeSet { demand, .. } = query { demand.clone() } else { TopKRequest::default() };
@@ -68,8 +70,8 @@ impl AnswerAssembler {
         Ok(())
     }
 
-    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded. A
-    /// call trie (a tree of call paths without costs) only doubles in size.
+    /// Estimates the memory needed to decode the chunks received so far. A call tree node takes about 6 bytes encoded and 30 bytes decoded.
+    /// The estimate is lower if the query accepts complete trees, because their encoding only doubles in size when decoded.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }

@@ -1,4 +1,5 @@
-//! Converts coverage (which processes pushed profiles, and when) and process filters to and from `flamelake.query.v1`.
+//! Converts two kinds of values to and from the protobuf messages of `flamelake.query.v1`. One is push coverage, which says which processes
+//! pushed profiles and when. The other is the filters that select profiled processes.
 
 use flamelake_model::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};

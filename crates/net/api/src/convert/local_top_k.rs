@@ -1,5 +1,5 @@
-//! Converts two types to and from the protobuf messages of `flamelake.query.v1`. `LocalTopK` holds the costliest call tree nodes that one
-//! process has found, and `TopKRequest` is the querier's request for such nodes.
+//! Converts `LocalTopK` and `TopKRequest` to and from the protobuf messages of `flamelake.query.v1`. `LocalTopK` holds the costliest call
+//! tree nodes that one ingester or store-gateway has found. `TopKRequest` is the querier's request for such nodes.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ impl From<&LocalTopK> for v1::Treetop {
     fn from(top: &LocalTopK) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
-        // Send a column as an empty list if it is all zeros. `rests`, the cost of each node's omitted children, is all zeros for a complete
-        // tree. `values` is all zeros too if only call paths are sent.
+        // To save space, send a list of costs as an empty list if all its entries are 0. This happens to `rests`, the costs of omitted
+        // children, if the tree is complete. It also happens to `values` if only the call paths are sent.
         let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),

@@ -37,8 +37,8 @@ impl From<&PartialQuery> for v1::PartialQuery {
             }
             PartialQuery::Tree { filter, .. } => (Some(filter), Kind::Tree(kind::Tree::default())),
             PartialQuery::TreeSet { filter, demand, .. } => {
-                // `demand` says which tree nodes the querier wants. Omit it if it wants all nodes, because older releases answer faster
-                // without it.
+                // `demand` says which call tree nodes the querier wants. If the querier wants all nodes, leave `demand` out of the message,
+                // because older releases answer faster without it.
                 let is_all = demand.heaviest == usize::MAX && demand.whole.is_some();
                 let whole = demand.whole.as_ref().map(Into::into);
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))

@@ -1,5 +1,5 @@
-//! Converts complete call trees to and from `flamelake.query.v1`, and also the querier's conditions for accepting them. Each tree is sent
-//! as a call trie (its call paths without costs) and a list of costs.
+//! Converts complete call trees to and from the protobuf messages of `flamelake.query.v1`. It also converts the conditions under which the
+//! querier accepts complete trees. Each tree is sent in two parts: its call paths, called a call trie, and a list of costs.
 
 use std::sync::Arc;
 
@@ -26,8 +26,8 @@ impl From<partial_query::WholeTrees> for CompleteTreeConditions {
     }
 }
 
-/// Encodes call trees for a querier, each as a call trie (its call paths without costs) and a list of costs. If the querier has cached a
-/// trie, only the trie's ID is sent.
+/// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
+/// cached a trie, only the trie's ID is sent.
 pub(super) fn encode_trees(trees: &[SourceTree], known: &QuerierCachedTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
@@ -50,7 +50,7 @@ fn encode_tree(tree: &SourceTree, known: &QuerierCachedTries) -> v1::TrieValues 
     v1::TrieValues { trie: Some(trie), node_distances, values, unit: unit.get() }
 }
 
-/// Decodes the call trees that another server process has sent. `demand` is the request for tree nodes that they answer.
+/// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
 pub(super) fn decode_trees(sent: partial_result::Trees, demand: TopKRequest) -> Result<TreeSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
     let mut trees = TreeSet::new(demand);

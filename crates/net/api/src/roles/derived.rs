@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange};
 
-/// A stored block from which profiles may be about to be removed. The cause is a delete, retention, or the replacement of old profiles by
-/// one sum per hour.
+/// A stored block that may be about to lose some of its profiles. The cause is a delete request, the retention period, or the replacement
+/// of old profiles by one sum per hour.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockUnderRemoval {
     /// The block's ULID.

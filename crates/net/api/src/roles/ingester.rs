@@ -13,16 +13,18 @@ use flamelake_pprof::frame::ProfileFrame;
 
 use super::member::ClusterMemberHandle;
 
-/// A request that an ingester durably store profiles of one tenant. Each profile is a frame: one normalised profile of one service.
+/// Asks an ingester to store profiles of one tenant durably. Each profile is sent as a profile frame, which is one normalised profile of
+/// one service.
 #[derive(Clone, Debug)]
 pub struct AppendRequest {
     /// The tenant that owns all of the frames.
     pub tenant: TenantId,
-    /// The response has one outcome per frame, in this order.
+    /// The profiles to store. The response has one outcome for each, in the same order.
     pub frames: Vec<AppendFrame>,
 }
 
-/// One frame (a normalised profile of one service) in an [`AppendRequest`]. Only `encoded` is sent to another process.
+/// One normalised profile of one service in an [`AppendRequest`]. If the ingester runs in another process, only the field `encoded` is
+/// sent.
 #[derive(Clone, Debug)]
 pub struct AppendFrame {
     /// The output of [`ProfileFrame::encode`].
@@ -41,26 +43,28 @@ impl AppendRequest {
     }
 }
 
-/// The position up to which a tenant's data in one write-ahead log is also stored in committed blocks. All rows with `seq <= through` are
-/// in blocks.
+/// Says how far one write-ahead log has been written into committed blocks, for one tenant. All of the tenant's rows up to and including
+/// the sequence number `through` are in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LogWatermark {
-    /// The id of the log, as `<ingester>/<epoch>`.
+    /// The ID of the write-ahead log, in the form `<ingester>/<epoch>`.
     pub log: String,
-    /// The sequence number of the last log segment (a group of pushes written together) whose rows are in blocks.
+    /// The sequence number of the last log segment whose rows are in blocks. A segment is a group of pushes that were written to the log
+    /// together.
     pub through: u64,
 }
 
-/// A query to an ingester. The ingester reads exactly the rows that are not yet in blocks according to `watermarks`, so no row is counted
-/// twice.
+/// A query to an ingester. `watermarks` says how far each write-ahead log is already stored in blocks. The ingester reads only the rows
+/// after those positions, so no row is counted twice.
 #[derive(Clone, Debug)]
 pub struct IngesterQuery {
     /// The tenant whose data is read.
     pub tenant: TenantId,
-    /// The version of the tenant's catalog (its list of blocks) from which `watermarks` were taken.
+    /// The version of the tenant's catalog from which the log positions in `watermarks` were read. The catalog is the list of the tenant's
+    /// blocks.
     pub catalog_version: u64,
-    /// For each write-ahead log, the last position that is stored in blocks as of `catalog_version`. At least the logs that the query reads
-    /// are included. A log without an entry has no rows in blocks.
+    /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
+    /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
     pub watermarks: Vec<LogWatermark>,
     /// What to compute from the rows.
     pub query: PartialQuery,
@@ -78,20 +82,23 @@ pub trait IngesterAppendApi: Send + Sync {
 /// Reads the rows that are not in blocks yet.
 #[async_trait]
 pub trait IngesterQueryApi: Send + Sync {
-    /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request's catalog (list of blocks) is too old, for
-    /// example because needed rows have since moved from memory into blocks. The caller then retries with a newer catalog.
+    /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request is based on an outdated catalog, the
+    /// tenant's list of blocks. For example, needed rows may have moved from memory into newer blocks that it lacks. The caller then retries with a
+    /// newer catalog.
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
-    /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Fails with
-    /// `failed_precondition` as `query` does, and also if the watermarks of that log (its last positions stored in blocks) have moved.
+    /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Like `query`,
+    /// it fails with `failed_precondition` if the request's list of blocks is outdated. It also fails that way if more of the log has been
+    /// stored in blocks than the request states.
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
 }
 
 /// Moves an ingester's rows into blocks on request.
 #[async_trait]
 pub trait IngesterAdminApi: Send + Sync {
-    /// Writes the in-memory rows of one tenant, or of all tenants, into blocks and commits them. For a single tenant, it also restores this
-    /// ingester's open marks if they were lost. An open mark is an entry in the tenant's catalog that tells queries that the ingester holds
-    /// rows of the tenant.
+    /// Writes the in-memory rows of one tenant, or of all tenants, into blocks and commits them.
+    ///
+    /// While an ingester holds rows of a tenant, the tenant's catalog has an entry that says so, called an open mark. A flush of a single
+    /// tenant also restores this ingester's open marks if they were lost.
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
     /// Flushes all tenants and deletes the parts of the write-ahead log that blocks now cover. Fails if the log still holds data that was
     /// acknowledged before the call.
@@ -107,8 +114,8 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 #[async_trait]
 pub trait IngestersForPushes: Send + Sync {
     /// Returns up to `count` ingesters to which a service's profiles can be sent, in order of preference. The ingester that is assigned to
-    /// the service comes first. The rest of the tenant's `tenant_shards` ingesters follow, and then their neighbours on the hash ring.
-    /// Empty if no ingester accepts pushes.
+    /// the service comes first. The other ingesters of the tenant follow; `tenant_shards` is the number that the tenant uses. Their
+    /// neighbours on the hash ring come last. Empty if no ingester accepts pushes.
     fn for_service(
         &self,
         tenant: &TenantId,
@@ -116,9 +123,9 @@ pub trait IngestersForPushes: Send + Sync {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>>;
-    /// Returns the number of ingesters over which a service is spread, as agreed by all distributors for profiles with the timestamp
-    /// `time_ns`. If `service` is `None`, the number is for the whole tenant. `needed` is the number that this distributor's own traffic
-    /// requires.
+    /// Returns the number of ingesters over which a service's profiles are spread. All distributors agree on this number for profiles with
+    /// the timestamp `time_ns`. If `service` is `None`, the number is for the whole tenant. `needed` is the number of ingesters that the
+    /// pushes to this distributor alone would require.
     fn agree_on_shards(&self, _tenant: &TenantId, _service: Option<&str>, needed: usize, _time_ns: i64) -> usize {
         needed
     }
@@ -126,17 +133,17 @@ pub trait IngestersForPushes: Send + Sync {
     async fn wait_until_writable(&self) {}
 }
 
-/// All ingesters that may hold rows that are not in blocks yet, including dead ingesters. It is a snapshot of the ring (the list of cluster
-/// members) at one version, `epoch`.
+/// All ingesters that may hold rows that are not in blocks yet, including dead ingesters. The set is taken from version `epoch` of the
+/// cluster's member list.
 #[derive(Clone, Debug)]
 pub struct IngesterSet {
     /// Increases with every change of membership. It is 0 if the server runs without a ring.
     pub epoch: u64,
-    /// The ingesters. A complete query result requires a response from each of them. The exception is an ingester in `marking` that holds
-    /// no rows of the tenant.
+    /// The ingesters of the set. A complete query result requires a response from each of them. An ingester can be skipped only if it is
+    /// listed in `marking` and the tenant's catalog shows that it holds no rows of the tenant.
     pub members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
-    /// The names of the ingesters that announce which tenants they hold rows of. They do so with an entry, called an open mark, in the
-    /// tenant's catalog (its list of blocks). A query can skip such an ingester if the catalog has no open mark for it.
+    /// The names of the ingesters that a query may be able to skip. While such an ingester holds rows of a tenant, it keeps an entry,
+    /// called an open mark, in the tenant's catalog. If the catalog has no such entry, the query need not ask that ingester.
     pub marking: BTreeSet<String>,
 }
 
@@ -145,15 +152,15 @@ pub struct IngesterSet {
 pub trait IngestersForQueries: Send + Sync {
     /// Returns the current set of ingesters.
     fn all(&self) -> IngesterSet;
-    /// Waits until this process's copy of the ring (the list of cluster members) has reached the version `epoch`, which another process has
-    /// reported. Fails with `unavailable` if that does not happen in time.
+    /// Waits until this process's copy of the cluster's member list has reached the version `epoch`, which another process has reported.
+    /// Fails with `unavailable` if that does not happen in time.
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError>;
-    /// Waits until the ring (the list of cluster members) has a newer version than `epoch`. Never returns if the server runs without a
-    /// ring.
+    /// Waits until the cluster's member list has a newer version than `epoch`. Never returns if the server does not run in a cluster.
     async fn changed(&self, _epoch: u64) {
         std::future::pending().await
     }
-    /// Returns the ingesters that can answer in place of an unresponsive one, in order of preference. Empty if they cannot read its log.
+    /// Returns the ingesters that can answer queries in place of an unresponsive ingester, in order of preference. Empty if no other
+    /// ingester can read the write-ahead log of the unresponsive one.
     fn stand_ins(&self, _missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
         Vec::new()
     }
@@ -171,8 +178,8 @@ pub trait IngestersForQueries: Send + Sync {
 /// log.
 #[async_trait]
 pub trait IngestersForDeletes: Send + Sync {
-    /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd
-    /// is unavailable. The error names an ingester that did not respond.
+    /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd,
+    /// which stores the member list, is unavailable. If an ingester does not respond, the error holds its name and the cause.
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         Ok(())
     }

@@ -12,24 +12,25 @@ use serde::{Deserialize, Serialize};
 pub const SERVICES_MAX: usize = 10_000;
 /// The service name under which a tenant's services beyond [`SERVICES_MAX`] are counted.
 pub const OTHER_SERVICES: &str = "other";
-/// Limits the memory of one day's usage counters. An entry is one pair of tenant and service.
+/// Limits the memory that one day's usage counters take. An entry holds the counters of one pair of tenant and service. As the number of
+/// entries grows, less detail is recorded:
 ///
-/// - From this many entries on, only [`SERVICES_RESERVED`] services per tenant are counted by name.
-/// - From 1.5 times as many, new services are counted as [`OTHER_SERVICES`].
-/// - From twice as many, new tenants are not counted.
+/// - At 50,000 entries, only [`SERVICES_RESERVED`] services per tenant are still counted by name.
+/// - At 75,000 entries, all new services are counted as [`OTHER_SERVICES`].
+/// - At 100,000 entries, new tenants are not counted.
 const ENTRIES_MAX: usize = 50_000;
 /// The number of services per tenant that are still counted by name after the day has reached [`ENTRIES_MAX`] entries.
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
-/// The usage counters of one day, by tenant and service. The tenant key is a [`TenantLife`], such as `acme@1`, so that a recreated tenant
-/// is counted separately.
+/// The usage counters of one day, by tenant and service. A tenant's key is its [`TenantLife`]: its name and its generation, such as
+/// `acme@1`. A tenant that was removed and created again is therefore counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, Work>>);
 
 impl DailyUsage {
-    /// Adds the counters of `other`, for all tenants or only for `tenant`. That includes tenants that were recreated under the same name,
-    /// whose keys have the form `name@…`.
+    /// Adds the usage counters of `other` to these. If `tenant` is given, only the counters for that tenant name are added. They include
+    /// those of tenants that were created again under the name, whose keys have the form `name@…`.
     pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
         // In ASCII, `A` comes right after `@`. So this range has exactly the keys that begin with `name@`.
@@ -51,14 +52,14 @@ pub struct UsageMeter {
 }
 
 impl UsageMeter {
-    /// Creates empty usage counters. `lives` tells which incarnation of each tenant name is current, so that a removed and recreated tenant
-    /// is counted separately.
-    pub fn new(lives: TenantLives) -> Self {
-        Self { lives, days: Mutex::default(), stored_bytes: Mutex::default() }
+    /// Creates empty usage counters. `tenant_generations` gives the current generation of each tenant name. A tenant that was removed and created again
+    /// has a new generation, and is counted separately.
+    pub fn new(tenant_generations: TenantLives) -> Self {
+        Self { lives: tenant_generations, days: Mutex::default(), stored_bytes: Mutex::default() }
     }
 
-    /// Applies `change` to today's counters for a tenant's service, and drops the days before yesterday.
-    pub fn record_usage(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
+    /// Applies `update_counters` to today's counters for a tenant's service, and drops the days before yesterday.
+    pub fn record_usage(&self, now_ms: i64, tenant: &TenantId, service: &str, update_counters: impl FnOnce(&mut Work)) {
         let life = self.lives.current(tenant).to_string();
         let mut days = self.days.lock();
         let today = now_ms.div_euclid(DAY_MS);
@@ -66,13 +67,13 @@ impl UsageMeter {
         days.retain(|day, _| *day >= today - 1);
         let (DailyUsage(tenants), entries) = days.entry(today).or_default();
         if let Some(work) = tenants.get_mut(&life).and_then(|services| services.get_mut(service)) {
-            return change(work);
+            return update_counters(work);
         }
         if *entries < 2 * ENTRIES_MAX || tenants.contains_key(&life) {
             let services = tenants.entry(life).or_default();
             let name = if services.len() < count_named_services(*entries) { service } else { OTHER_SERVICES };
             *entries += usize::from(!services.contains_key(name));
-            change(services.entry(name.to_owned()).or_default());
+            update_counters(services.entry(name.to_owned()).or_default());
         }
     }
 
@@ -98,7 +99,8 @@ impl UsageMeter {
     }
 }
 
-/// How many services per tenant are counted by name if the day already has `entries` entries.
+/// Returns how many services per tenant get usage counters under their own name. `entries` is the number of pairs of tenant and service
+/// that today's counters already hold.
 fn count_named_services(entries: usize) -> usize {
     if entries < ENTRIES_MAX {
         SERVICES_MAX

@@ -1,4 +1,5 @@
-//! Access to the rules with which tenants correct which stack frames count as a service's own code, as opposed to libraries.
+//! Access to the rules that classify stack frames as a service's own code or as library code. Tenants write these rules to correct the
+//! automatic classification.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! Queries that do not come from a client directly: those of recording rules and findings, and queries whose result the client fetches
-//! later. The querier treats them like all others: they wait in the same queue, and the limits of their tenants apply.
+//! Interfaces for queries that the server starts itself: for recording rules, for findings, and for asynchronous requests whose result the
+//! client fetches later. The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants
+//! apply.
 
 use async_trait::async_trait;
 use flamelake_model::coverage::PushCoverage;
@@ -61,8 +62,8 @@ pub struct EmptyRangeQuery {
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
     pub end_ms: i64,
-    /// If true, the tenant's latest list of blocks (its catalog) is read from the bucket. If false, a cached list is used, which saves a
-    /// request but may miss new blocks.
+    /// If true, the tenant's current list of blocks is read from the bucket. If false, a cached list is used, which saves a request but may
+    /// miss new blocks.
     pub is_confirmed: bool,
 }
 
@@ -99,8 +100,8 @@ pub trait ProfileQueryRunner: WindowTotalsReader {
         urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError>;
 
-    /// Returns when each profiled process pushed profiles, in time buckets of `cell_ms` milliseconds. Also returns the labels that are set
-    /// on single samples. These vary within a push, so they do not identify a process.
+    /// Returns when each profiled process pushed profiles, in time buckets of `cell_ms` milliseconds. Also returns the names of the labels
+    /// that are set on single samples. Such labels vary within one push, so they do not identify a process.
     async fn read_pushes(
         &self,
         tenant: &TenantId,

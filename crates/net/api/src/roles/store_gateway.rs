@@ -14,8 +14,8 @@ pub struct StoreGatewayQuery {
     /// The ULIDs of the blocks to read, as text. They come from the version of the tenant's catalog (its list of blocks) with which the
     /// querier planned the query.
     pub blocks: Vec<String>,
-    /// If true, a block with a missing file counts as damaged and is excluded from the answer. If false, the query fails, because the rows
-    /// may have moved to another block.
+    /// If true, a block with a missing file counts as damaged and is excluded from the result. If false, a missing file fails the query,
+    /// because the block may have been merged into another one.
     pub exclude_missing: bool,
     /// What to compute from the rows.
     pub query: PartialQuery,

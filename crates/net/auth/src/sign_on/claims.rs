@@ -13,38 +13,39 @@ const NAME_CHARS_MAX: usize = 100;
 #[derive(Debug)]
 pub(super) struct Claims(pub(super) Map<String, Value>);
 
-/// Why a person has no group with a line in the tokens file. The person and the server log get the same text.
+/// Why a user who signed in belongs to none of the groups in the tokens file. The same message is shown to the user and written to the
+/// server logs.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NoGroup {
     #[error(
-        "the provider sent no claim {claim}, only {sent}: make the provider add the groups to the ID token, or change \
+        "the provider sent no claim {claim}, only {sent}: make the OpenID Connect provider add the groups to the ID token, or change \
          auth.oidc.groups-claim. Some providers also omit the claim for a person without groups"
     )]
     MissingClaim { claim: String, sent: String },
     #[error(
-        "the claim {claim} is not a list of groups, but the provider sent a nested one: set auth.oidc.groups-claim to {paths}"
+        "the OpenID Connect claim {claim} is not a list of groups, but the provider sent a nested one: to use that nested list, set auth.oidc.groups-claim to {paths}"
     )]
     NestedClaim { claim: String, paths: String },
     #[error(
-        "the claim {claim} is neither a string nor a list of strings: change it at the provider, or change auth.oidc.groups-claim"
+        "the claim {claim} is neither a string nor a list of strings: change it at the OpenID Connect provider, or change auth.oidc.groups-claim"
     )]
     WrongType { claim: String },
     #[error(
-        "the provider left the claim {claim} out of the ID token, as Entra ID does above 200 groups (groups overage): make it send only the \
+        "the OpenID Connect provider left the claim {claim} out of the ID token, as Entra ID does above 200 groups (groups overage): make it send only the \
          groups that are assigned to the application, or use app roles"
     )]
     Overage { claim: String },
-    #[error("the claim {claim} is empty: add the person to a group at the provider")]
+    #[error("the claim {claim} is empty: add the user to a group at the OpenID Connect provider")]
     EmptyClaim { claim: String },
     #[error(
-        "the address {address} does not count as a group, because the provider has not verified it (email_verified is false)"
+        "the email address {address} does not count as a group, because the OpenID Connect provider has not verified it (email_verified is false)"
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "the provider names the group {sent}, but auth.tokens-file names it {listed}: if they are the same group, write group:{line} there"
+        "the provider names the group {sent}, but auth.tokens-file names it {listed}: if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
-    #[error("none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}")]
+    #[error("the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}")]
     Unlisted { claim: String, groups: String },
 }
 
@@ -55,8 +56,9 @@ impl Claims {
         shorten(name.unwrap_or_default())
     }
 
-    /// Whether the provider's userinfo endpoint must be queried before the person's groups are known. Many providers return the groups
-    /// claim only there. Some also return `email_verified` only there, which matters if a group name is the person's email address.
+    /// Whether the identity provider's userinfo endpoint must be queried to determine the user's groups. Many providers return the groups
+    /// claim only from that endpoint. Some do the same with `email_verified`, which is needed if the user's email address serves as a group
+    /// name.
     pub(super) fn is_incomplete(&self, claim: &str) -> bool {
         match find(&self.0, claim) {
             None => !self.is_overage(claim),
@@ -72,8 +74,8 @@ impl Claims {
         if sent.is_empty() {
             return Err(self.explain_absence(claim));
         }
-        // Ignore a group that equals the person's unverified email address, because many providers let people enter any address. This
-        // applies to any configured claim, since the address can also appear as the user name, for example.
+        // Ignore a group name that equals the user's unverified email address, because many providers let users enter any address. Do so
+        // whichever claim holds the groups, since the address can also appear in other claims, such as the user name.
         let (unverified, sent): (Vec<&str>, Vec<&str>) =
             sent.into_iter().partition(|group| self.is_address(group) && self.is_address_unverified());
         let known: Vec<String> = listed.iter().filter(|group| sent.contains(&group.as_str())).cloned().collect();
@@ -166,7 +168,8 @@ fn collect_lists(claims: &Map<String, Value>, prefix: &str, paths: &mut Vec<Stri
     }
 }
 
-/// Whether two names differ only in case or in their parents: Keycloak writes `/parent/group`, and Active Directory `DOMAIN\group`.
+/// Whether two group names differ only in letter case or in a leading path. For example, Keycloak writes `/parent/group`, and Active
+/// Directory writes `DOMAIN\group`.
 fn is_similar(one: &str, other: &str) -> bool {
     let last_part = |name: &str| name.rsplit(['/', '\\']).next().unwrap_or_default().to_lowercase();
     last_part(one) == last_part(other)

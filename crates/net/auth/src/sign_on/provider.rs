@@ -152,9 +152,11 @@ impl Provider {
         form.finish()
     }
 
-    /// Verifies the ID token with the provider's signing keys in `cached`. If that fails, it fetches the current keys and tries again.
+    /// Verifies the ID token with the identity provider's signing keys in `cached`. If that fails, it fetches the current keys and tries
+    /// again.
     ///
-    /// Fetching the keys needs no rate limit: the token comes from the provider itself, in exchange for a code that is valid once.
+    /// These fetches need no rate limit, because a client cannot submit tokens of its own. Each token comes from the provider itself, in
+    /// exchange for a code that is valid once.
     async fn verify_id_token(
         &self,
         cached: &ProviderInfo,
@@ -213,7 +215,7 @@ impl Provider {
         let request = request.header(header::ACCEPT, "application/json");
         let mut answer = request.send().await.map_err(explain_unreachable)?;
         let body = read_at_most(&mut answer, RESPONSE_BYTES_MAX).await.map_err(reqwest::Error::without_url)?;
-        let body = body.with_context(|| format!("the provider's answer is larger than {RESPONSE_BYTES_MAX} bytes"))?;
+        let body = body.with_context(|| format!("the response of the OpenID Connect provider is larger than {RESPONSE_BYTES_MAX} bytes, which is the limit"))?;
         let status = answer.status();
         if !status.is_success() {
             #[derive(Deserialize)]

@@ -18,7 +18,7 @@ use crate::error::StoreError;
 
 /// Maximum number of attempts per call if there are several endpoints. During a leader election, all of them fail for a while.
 const ATTEMPTS_MAX: u32 = 16;
-/// The pause before a retry, to be multiplied by the number of attempts so far.
+/// The pause before the first retry of a call to etcd. Each further pause is longer by this amount.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// Errors of etcd that a new login can fix: users were changed, authentication was switched on or off, or the token is no longer valid.
@@ -47,8 +47,8 @@ impl Endpoints {
         Self { settings, clock, state }
     }
 
-    /// Runs `call` with failover, within the configured timeout. Retrying a transaction is safe: if one endpoint applied it and then timed
-    /// out, the transaction's preconditions no longer hold at the next endpoint.
+    /// Runs `call` against etcd, trying other endpoints if one fails, within the configured timeout. Retrying a transaction is safe even if
+    /// an endpoint applied it and then timed out. Its preconditions then no longer hold, so it is not applied twice.
     pub(super) async fn call<T, Reply: Future<Output = Result<T, Error>>>(
         &self,
         action: &'static str,

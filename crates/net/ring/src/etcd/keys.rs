@@ -50,14 +50,14 @@ impl Keys {
     pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<KeyChange> {
         let change = self.parse(key, value);
         if let Err(error) = &change {
-            warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid key of the ring in etcd");
+            warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid etcd key in the cluster's member list");
         }
         change.ok()
     }
 
     fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<KeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
-        let name = key.strip_prefix(&self.root).ok_or("the key does not start with ring.etcd.prefix")?;
+        let name = key.strip_prefix(&self.root).ok_or("the etcd key does not start with the value of ring.etcd.prefix")?;
         match name.split_once('/') {
             None if name == "epoch" => Ok(KeyChange::Epoch(stored(value, number)?)),
             None if name == "origin" => Ok(KeyChange::Origin(stored(value, ulid)?)),

@@ -1,8 +1,8 @@
-//! A registry of unique names in etcd, for processes that must agree on one winner. Each caller proposes a *holder* (a string that
-//! identifies the claim) for a name. The first proposal is stored, and later callers receive it. To release a name, the caller must know
-//! its holder.
+//! Lets processes claim unique names in etcd, so that exactly one of several competing processes wins. A caller claims a name with a string
+//! that identifies its claim, called the *holder*. The first holder is stored, and later callers get that holder back. To release a name,
+//! the caller must know its holder.
 //!
-//! Names are opaque to this module. The stored keys and values are described in `docs/design/ring.md#format-version-1`.
+//! This module does not interpret the names. The stored keys and values are described in `docs/design/ring.md#format-version-1`.
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 use flamelake_runtime::boxed;
@@ -30,14 +30,14 @@ impl EtcdNameRegistry {
         Ok(Self { store: EtcdStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
     }
 
-    /// Claims `name` for `holder`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
+    /// Claims `name` for `claimant`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
-    pub async fn claim_name(&self, name: &str, holder: &str) -> Result<String, StoreError> {
+    pub async fn claim_name(&self, name: &str, claimant: &str) -> Result<String, StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])
-            .and_then([TxnOp::put(key.clone(), holder, None)])
+            .and_then([TxnOp::put(key.clone(), claimant, None)])
             .or_else([TxnOp::get(key, None)]);
         let answer = self.store.call("bind a name", |mut client| {
             let transaction = transaction.clone();
@@ -45,7 +45,7 @@ impl EtcdNameRegistry {
         });
         let answer = answer.await?;
         if answer.succeeded() {
-            return Ok(holder.to_owned());
+            return Ok(claimant.to_owned());
         }
         let broken = || StoreError::Unavailable {
             action: "bind a name",
@@ -57,12 +57,12 @@ impl EtcdNameRegistry {
         found.value_str().map(str::to_owned).map_err(|_| broken())
     }
 
-    /// Frees `name` for new claims, but only if `holder` is the one that has claimed it.
+    /// Frees `name` for new claims, but only if `claimant` is the one that has claimed it.
     #[boxed]
-    pub async fn release(&self, name: &str, holder: &str) -> Result<(), StoreError> {
+    pub async fn release(&self, name: &str, claimant: &str) -> Result<(), StoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
-            .when([Compare::value(key.clone(), CompareOp::Equal, holder)])
+            .when([Compare::value(key.clone(), CompareOp::Equal, claimant)])
             .and_then([TxnOp::delete(key, None)]);
         let release = |mut client: etcd_client::Client| {
             let transaction = transaction.clone();

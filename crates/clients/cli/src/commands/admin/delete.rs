@@ -40,7 +40,7 @@ pub(crate) enum Delete {
     Create(Create),
     /// List the newest deletes of the tenant.
     List(List),
-    /// Show one delete, with its receipt (final report) once it is done. Ends with exit code 5 if profiles that may match are still stored.
+    /// Show one delete request, with its final report once it is done. Ends with exit code 5 if profiles that may match are still stored.
     Show(Show),
 }
 
@@ -94,8 +94,8 @@ fn parse_status(text: &str) -> anyhow::Result<DeleteStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
-/// Returns the server's explanation of which profiles a delete could not remove. Release 0.2.0 reports this only in the text field `kept`
-/// of the receipt, which is the delete's final report.
+/// Returns the server's explanation of which profiles a delete request could not remove. Servers of release 0.2.0 put this explanation only
+/// into the text field `kept` of the request's final report.
 fn kept_profiles(status: &DeleteStatus) -> Option<&str> {
     let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
     status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
@@ -165,7 +165,7 @@ impl Create {
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
         let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
-        // The server accepts only complete type IDs, so resolve a short name before asking for confirmation.
+        // The server accepts only full profile type IDs. So resolve a short name such as `cpu` before asking the user for confirmation.
         let profile_type =
             if self.profile_type.is_some() { queries.resolve_single_profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
@@ -176,7 +176,7 @@ impl Create {
             if is_person {
                 let preview = preview(&queries, start.is_some()).await;
                 show_warnings(&client);
-                ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "nothing was deleted");
+                ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "the deletion was not confirmed, so nothing was deleted");
             } else if is_everything(&selector) {
                 bail!(
                     "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete them"

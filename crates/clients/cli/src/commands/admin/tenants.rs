@@ -59,7 +59,7 @@ enum Command {
     Set(Settings),
     /// Refuse the pushes and queries of a tenant. Its data stays.
     Suspend(Named),
-    /// Undo the removal of a tenant during its grace period. If it is not being removed, end its suspension.
+    /// Undo the removal of a tenant during its grace period. If the tenant is not being removed, end its suspension.
     Resume(Named),
     /// Refuse the requests of a tenant now, and erase all its data after a grace period.
     Remove(Remove),
@@ -78,7 +78,7 @@ struct Settings {
     /// Limits to set, such as retention_period=90d.
     #[arg(value_name = "LIMIT=VALUE")]
     limits: Vec<String>,
-    /// Return a limit to the value of runtime-config.file, or to the default. Can be repeated.
+    /// Reset a limit to its value in runtime-config.file, or else to its default. Can be repeated.
     #[arg(long, value_name = "LIMIT")]
     unset: Vec<String>,
     /// Display name of the tenant.
@@ -93,7 +93,7 @@ struct Remove {
     /// How long from now the removal can be undone. Default: 7d, or the remaining grace period if the tenant is already being removed.
     #[arg(long, value_parser = parse_grace)]
     grace: Option<Duration>,
-    /// Accept a grace period of less than an hour, or one that ends before that of an earlier removal.
+    /// Confirm a grace period of less than an hour, or one that makes a pending removal erase the data sooner.
     #[arg(long, short = 'y')]
     yes: bool,
     /// Wait until the tenant's data is erased. If you stop this command, the removal continues.
@@ -167,13 +167,13 @@ impl Remove {
     async fn check_grace(&self, api: &Api, grace: Duration) -> anyhow::Result<()> {
         let erases = format!("this erases all data of {} after {}", self.name, format_duration(grace));
         if grace < UNCONFIRMED_GRACE_MIN {
-            bail!(ExitError::Usage(format!("{erases}, permanently: repeat the command with --yes")));
+            bail!(ExitError::Usage(format!("{erases}, permanently: repeat the command with --yes to confirm this short grace period")));
         }
         let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
         let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
         if let Some(earlier) = row.removal.filter(|earlier| earlier.grace_ms != grace_ms && grace_ms < grace_left_ms) {
             bail!(ExitError::Usage(format!(
-                "{erases}, but an earlier removal keeps it until {}: repeat the command with --yes",
+                "{erases}, but an earlier removal keeps it until {}: repeat the command with --yes to erase the tenant's data sooner",
                 time::format_utc(earlier.erase_at_ms)
             )));
         }

@@ -42,7 +42,8 @@ enum Command {
     Revoke {
         /// Name of the token.
         name: String,
-        /// Tenant of the token, if tokens of several tenants have the same name. Repeat it for a token of several tenants.
+        /// Tenant that the token belongs to. Needed if several tenants have a token of this name. Repeat the flag if the token is for
+        /// several tenants.
         #[arg(long = "for", value_name = "TENANT")]
         tenants: Vec<String>,
     },
@@ -78,8 +79,8 @@ impl Tokens {
                 api.call(Method::DELETE, &["tokens", name], &[("tenants", tenants.as_deref())], None).await?
             }
             Some(Command::Create(create)) => {
-                // Without `--from-file`, this command fails below if the token already exists. `keep` tells the server to leave the expiry
-                // of that existing token unchanged.
+                // The parameter `keep` tells the server not to change the expiry of a token that already exists. It is sent without
+                // `--from-file`, because this command then reports an existing token as an error.
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 match answer["token"].as_str() {
@@ -111,7 +112,7 @@ impl Create {
         if secret.is_some_and(|text| text.len() < SECRET_BYTES_MIN || !text.bytes().all(|byte| byte.is_ascii_graphic()))
         {
             bail!(ExitError::Usage(format!(
-                "--from-file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
+                "the token in --from-file is invalid: the file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
             )));
         }
         let sha256 = secret.map(|text| hash_token(text.as_bytes()));

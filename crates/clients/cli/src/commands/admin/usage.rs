@@ -31,7 +31,7 @@ const RECOUNTS_AT_ONCE: usize = 8;
   flamelake admin usage --month last --output csv
   flamelake admin usage --tenant acme --by day,service")]
 pub(crate) struct Usage {
-    /// The month in UTC: 2026-12, this or last.
+    /// Month to report, in UTC: a month such as 2026-12, or one of the words `this` and `last`.
     #[arg(long, num_args = 0..=1, default_value = "this", default_missing_value = "this")]
     month: String,
     /// Break down each tenant's usage by day, by service, or both.
@@ -50,7 +50,7 @@ impl Usage {
         let by = self.by.join(",").to_ascii_lowercase();
         let tenant = self.api.target.tenant.as_deref();
         let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
-        // Request the report before the server is asked to count the newest profiles, so that an invalid month fails early.
+        // Request the usage report once before the slow count of the newest profiles, so that an invalid month fails early.
         let mut report = api.get(&["usage"], &params).await?;
         let mut counted = Ok(());
         if !self.quick {
@@ -77,10 +77,10 @@ impl Usage {
             by.contains("service").then_some("service"),
         ];
         self.api.print(&report["rows"], &Vec::from_iter(keys.into_iter().flatten().chain(FIGURES)))?;
-        // Report a failed recount only after printing the rows, so that one tenant's failure does not block billing for
-        // the others.
+        // If the count of the newest profiles failed, report that only after printing the rows. A failure for one tenant then does not
+        // block billing for the others.
         counted.context(
-            "some rows are estimates, because the newest profiles could not be counted (--quick skips that count)",
+            "some rows of the usage report are estimates, because the newest profiles could not be counted (--quick skips that count)",
         )
     }
 }

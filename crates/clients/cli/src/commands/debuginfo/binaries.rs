@@ -32,8 +32,8 @@ pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
     files.iter().filter_map(to_candidate).collect()
 }
 
-/// Reads a binary and attaches its `dwz` supplementary file, if it has one. `parts` are other files of this upload that
-/// may be the supplementary file.
+/// Reads a binary. If the tool `dwz` has moved some of its debug information into a supplementary file, that file is attached. `parts`
+/// lists other files of this upload that may be the supplementary file.
 pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = std::fs::read(file)?;
     let elf = object::File::parse(&*bytes).ok();

@@ -1,10 +1,10 @@
 //! The demo's services and their performance problems. Stacks are written root first, and each frame is
 //! `function:line`.
 
-/// A type of request that a demo service handles, as `(endpoint, handler, calls)`. Each call of the handler has the CPU cores that it uses
-/// per pod. The costs of all these calls rise and fall together.
+/// A type of request that a demo service handles, as `(endpoint, handler, calls)`. `calls` lists the functions that the handler calls, each
+/// with the CPU cores that it uses per pod. The costs of all these calls rise and fall together.
 pub(super) type Task = (&'static str, &'static str, &'static [(&'static str, Callee, f64)]);
-/// The stacks below a library function, each with its share of the function's cost.
+/// The call stacks that run inside a library function of the demo. Each comes with its share of that function's cost.
 pub(super) type Callee = &'static [(&'static str, f64)];
 
 #[derive(Debug)]
@@ -22,8 +22,8 @@ pub(super) const REGRESSION: &str = "shop/pricing.ApplyDiscounts:87";
 pub(super) const OUTLIER: &str = "shop/index.(*Cache).Load:52";
 /// The demo's memory leak: a stack of `sessions` whose memory use keeps growing.
 pub(super) const LEAK: &str = "shop/sessions.HandleLogin:31;shop/sessions.(*Store).Remember:64";
-/// The locks of `checkout`, each with the seconds that a pod waits for it per second. The first lock is heavily
-/// contended.
+/// The stacks in which the demo service `checkout` waits for locks. Each comes with its waiting time per pod, in seconds per second. The
+/// first lock is heavily contended.
 pub(super) const LOCKS: [(&str, f64); 2] = [
     ("shop/checkout.HandleOrder:96;shop/stock.Reserve:41;sync.(*Mutex).Unlock:65", 1.8),
     ("shop/checkout.HandleCart:38;shop/cart.Load:22;database/sql.(*DB).conn:1322;sync.(*Mutex).Unlock:65", 0.004),

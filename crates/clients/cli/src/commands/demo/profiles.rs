@@ -18,14 +18,14 @@ use super::fleet::{
 
 const SAMPLE_NS: i64 = 10_000_000;
 
-/// How long before the start of the demo the slow request occurs. `SLOW_NS` is its CPU time.
+/// The demo data contains one slow request. This is how long before the start of the demo it occurs, and `SLOW_NS` is its CPU time.
 const SLOW_AGO_MS: i64 = 20 * MINUTE_MS;
 const SLOW_NS: i64 = 420 * SAMPLE_NS;
 
 /// A stack with the labels of its samples.
 type Stack = (String, Vec<(&'static str, &'static str)>);
 
-/// A profile without values: its encoded symbols, and its samples.
+/// The constant parts of a demo profile: its encoded symbols, and its samples without their values.
 #[derive(Debug)]
 struct Template {
     symbols: Vec<u8>,
@@ -101,8 +101,8 @@ pub(super) struct Generator {
     locks: Template,
 }
 
-/// Lists the stacks of a service. Each item has the stack's three parts (handler, call, callee frames), its endpoint
-/// and its CPU cores.
+/// Lists the call stacks of a demo service, each as `(frames, endpoint, CPU cores)`. `frames` has three parts: the request handler, the
+/// function that it calls, and the frames below that function.
 fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], &'static str, f64)> {
     let calls = service
         .tasks

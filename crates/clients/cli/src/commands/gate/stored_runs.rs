@@ -26,15 +26,15 @@ use crate::time::range;
 
 /// The names of the two builds, which are also the values of the `build` label.
 const BUILDS: [&str; 2] = ["baseline", "candidate"];
-/// Maximum number of call tree nodes to read per run. This is the server's default limit.
+/// Maximum number of call tree nodes to read per profile file. This is the server's default limit.
 const NODES_MAX: usize = 1 << 20;
 
 /// The profile files of both builds, after they were pushed to the temporary server.
 pub(super) struct StoredRuns<'a> {
     queries: QueryClient,
     folders: [&'a Path; 2],
-    /// The profile files of the old and of the new build, relative to each build's folder. Each file was pushed with its index in this list
-    /// as the label `run`.
+    /// The paths of the profile files of the old and of the new build, relative to each build's folder. When a file was pushed, its index
+    /// in this list was the value of the label `run`.
     paths: [Vec<String>; 2],
     /// The files that are not profiles.
     skipped: Vec<SkippedBenchmark>,
@@ -71,7 +71,7 @@ impl<'a> StoredRuns<'a> {
         for ((folder, build), paths) in folders.into_iter().zip(BUILDS).zip(&mut paths) {
             let labels = [("service_name", "benchmark"), ("build", build)];
             let sent = Push::send_runs(folder, &labels, kind, target).await;
-            let sent = sent.with_context(|| format!("cannot read the {build} from {}", folder.display()))?;
+            let sent = sent.with_context(|| format!("cannot read the profiles of the {build} build from {}", folder.display()))?;
             ensure!(
                 !sent.runs.is_empty(),
                 ExitError::Usage(format!("{} has no profiles in a known format", folder.display()))
@@ -96,13 +96,13 @@ impl<'a> StoredRuns<'a> {
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
     }
 
-    /// Reads the call tree of each profile file of both builds from the temporary server. `bound` is the cost increase that `--fail-over`
-    /// allows.
+    /// Reads the call tree of every profile file from the temporary server, for the old and the new build. `bound` is the cost increase
+    /// that `--fail-over` allows.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
         let mut setup = BenchmarkCheckSetup { bound, ..BenchmarkCheckSetup::default() };
         let mut skipped = self.skipped.clone();
         let mut builds: [Vec<BenchmarkRun>; 2] = Default::default();
-        // For each profile file that is compared, its index among all files of its build. The two lists differ if files are skipped.
+        // For each build, the indexes in `self.paths` of the profile files that are compared. Skipped files are not listed.
         let mut numbers: [Vec<usize>; 2] = Default::default();
         for side in [0, 1] {
             for (number, path) in self.paths[side].iter().enumerate() {
@@ -130,8 +130,8 @@ impl<'a> StoredRuns<'a> {
             }
         }
 
-        // Treat the benchmarked modules as the user's own code, as opposed to libraries. The terms of the user's stack filter come last, so
-        // that they take precedence.
+        // Make the stack filter treat the benchmarked modules as the user's own code and not as libraries. The user's filter is appended
+        // last, so that it takes precedence.
         let mut terms = Vec::from_iter(
             list_benchmarked_module_patterns(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
         );
@@ -144,7 +144,7 @@ impl<'a> StoredRuns<'a> {
                 run.filtered = to_tree(&report.callees);
             }
             let has_samples = builds[side].iter().any(|run| run.filtered.total() > 0);
-            ensure!(has_samples, "{} has no samples of this profile type and filter", self.folders[side].display());
+            ensure!(has_samples, "{} has no samples of this profile type that pass the stack filter", self.folders[side].display());
         }
         Ok(Builds { runs: builds, setup, skipped })
     }

@@ -20,8 +20,8 @@ use super::source::{MeasuredStep, RANGE_MAX_MS, Source, has_step};
 
 /// Maximum number of time steps (intervals of length `--step`) that the import plans in one batch.
 const STEPS_MAX: usize = 1000;
-/// How far before and after a batch of time steps the push times are also read. A profile's duration is estimated from the gaps to
-/// neighbouring pushes, so pushes at the batch's edges need neighbours too.
+/// Extra time before and after an imported time range for which the times of pushes are also fetched. A profile's duration is estimated
+/// from the gaps to neighbouring pushes, so the first and last pushes of the range need neighbours too.
 const MARGIN_MS: i64 = 10 * 60 * 1000;
 
 /// A running import.
@@ -38,11 +38,12 @@ pub(super) struct Job {
     pub(super) bar: ProgressBar,
 }
 
-/// The series of one profiled process. Each comes with its pushes in and around the time range that is currently being copied.
+/// The series of one profiled process, each with a list of its pushes. The list covers the time range that is being copied, plus a margin
+/// on both sides.
 type ProcessSeries<'a> = Vec<(&'a Unit, &'a [Arrival])>;
 
 impl Job {
-    /// Copies all series, and returns the number of stored steps, summed over all series.
+    /// Copies all series. Returns the number of time steps that were stored, summed over all series.
     pub(super) async fn run(&self, units: &[Unit]) -> anyhow::Result<u64> {
         let steps: u64 = self.windows().map(|window| self.count_steps(window)).sum();
         self.bar.set_length(units.len() as u64 * steps);
@@ -117,8 +118,8 @@ impl Job {
         Ok(stored)
     }
 
-    /// Copies the time step that ends at `at` for the series `units` of one process, and skips series that already have it. If `units` is
-    /// empty, the process was idle. Returns the number of series that were stored.
+    /// Copies one process's profiles of the time step that ends at `at`. `units` lists the series of the process, and is empty if the
+    /// process was idle. Series that were already copied for this step are skipped. Returns the number of series that were stored.
     async fn copy_step(
         &self,
         process: &Unit,
@@ -175,8 +176,9 @@ impl Job {
         let pushes = step.pushes;
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
-        // The `SNAPSHOT_SAMPLE_TYPES` label tells the target server that the values are snapshots, like memory in use. Older servers would show it as an
-        // ordinary label, so omit it if the profile type already implies snapshots.
+        // Snapshot values, such as memory in use, must be averaged and not summed. The label `SNAPSHOT_SAMPLE_TYPES` marks them for the
+        // target server. Omit the label if the profile type already implies snapshots, because older servers would show it as an ordinary
+        // label.
         let is_declared = step.is_state && !is_snapshot_type(&process.profile_type);
         let labels = process.push_labels().chain(is_declared.then_some((label_name::SNAPSHOT_SAMPLE_TYPES, "*")));
         Ok(PushRequest { series: vec![push::build_push_series(labels, profile.encode_to_vec(), Uuid::new_v4())] })

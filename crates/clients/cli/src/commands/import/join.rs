@@ -44,7 +44,7 @@ impl JointProfile {
         joint
     }
 
-    /// Adds the samples of a merged profile, each with `labels`.
+    /// Adds the samples of `merged`, a profile from the source server, and puts `labels` on each of them.
     pub(super) fn add<'a>(
         &mut self,
         merged: &Profile,

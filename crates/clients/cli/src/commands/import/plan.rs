@@ -1,4 +1,4 @@
-//! Plans which series and steps to import.
+//! Plans an import: which series to copy, and how to divide the time range into steps of length `--step`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ pub(super) struct Unit {
     pub(super) profile_type: String,
     /// The labels that do not start with `__`.
     labels: BTreeMap<String, String>,
-    /// Label names that other series of this type have, but this one lacks.
+    /// The names of the labels that this series lacks, but that other series of the same profile type have.
     absent: BTreeSet<String>,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn units(sets: Vec<Labels>) -> anyhow::Result<Vec<Unit>> {
 pub(super) fn windows(start: i64, end: i64, step_ms: i64, points_max: usize) -> impl Iterator<Item = (i64, i64)> {
     let length = step_ms.saturating_mul(i64::try_from(points_max).unwrap_or(i64::MAX));
     let first = (0..).map(move |number: i64| start.saturating_add(number.saturating_mul(length)));
-    // An incomplete last step is left for the next run.
+    // If the range ends in the middle of a time step, leave that step for a later import.
     let last = start + (end - start) / step_ms * step_ms;
     first
         .take_while(move |first| *first <= last)
@@ -68,7 +68,8 @@ impl Unit {
         format!("{{{}}}", has.chain(has_not).collect::<Vec<_>>().join(","))
     }
 
-    /// The labels for the push. `__delta__=false` makes the server store the values unchanged, because they are already deltas.
+    /// The labels with which this series is pushed to the target server. They include `__delta__=false`, which stops the server from
+    /// subtracting the previous profile. The imported values are already differences.
     pub(super) fn push_labels(&self) -> impl Iterator<Item = (&str, &str)> {
         let name = self.profile_type.split(':').next().unwrap_or_default();
         let own = [("__name__", name), ("__delta__", "false")];
@@ -80,8 +81,8 @@ impl Unit {
         self.labels.get("service_name").map_or("", String::as_str)
     }
 
-    /// Returns a copy without the labels in `names`. If these are the labels that vary between the samples of a profile, the copy selects
-    /// all series of the same process.
+    /// Returns a copy of this series without the labels in `names`. Pass the names of the labels that are set on single samples, and the
+    /// copy selects all series of the same process.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let mut process = self.clone();
         process.labels.retain(|name, _| !names.contains(name));
@@ -89,7 +90,7 @@ impl Unit {
         process
     }
 
-    /// The labels that `other` does not have with the same value.
+    /// Returns the labels of this series that `other` lacks or has with a different value.
     pub(super) fn labels_beyond<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let own = self.labels.iter().filter(|(name, value)| other.labels.get(*name) != Some(value));
         own.map(|(name, value)| (name.as_str(), value.as_str()))

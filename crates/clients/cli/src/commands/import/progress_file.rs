@@ -1,5 +1,5 @@
-//! The state file of an import, in JSON Lines. The first line identifies the import. Each further line records that a step was started or
-//! finished.
+//! The file that records the progress of an import, in JSON Lines. The first line identifies the import. Each further line records that the
+//! copying of one time step of a series was started or finished.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{File, OpenOptions};
@@ -17,13 +17,13 @@ use super::plan::Unit;
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     unit: String,
-    /// End of the step in Unix milliseconds.
+    /// End of the time step, in Unix milliseconds.
     at: i64,
     done: bool,
 }
 
-/// The import progress of one series: the finished time steps, and the step that was started last. A single position would not be enough,
-/// because a later import may use an earlier `--from`.
+/// The import progress of one series: the finished time steps, and the step that was started last. Storing only the newest finished step
+/// would not be enough, because a later import may use an earlier `--from`.
 #[derive(Clone, Debug, Default)]
 struct Progress {
     done: HashSet<i64>,
@@ -63,24 +63,25 @@ impl ProgressFile {
             None => {}
             Some(first) => {
                 let known: Value = serde_json::from_str(&first)
-                    .with_context(|| format!("--state {name} was not written by flamelake import"))?;
+                    .with_context(|| format!("the progress file --state {name} was not written by flamelake import"))?;
                 if known != *what {
                     bail!(
-                        "--state {name} belongs to another import ({known}): use the arguments of that import, or specify another file to store the \
+                        "the progress file --state {name} belongs to another import ({known}): use the arguments of that import, or specify another file to store the \
                          profiles a second time"
                     );
                 }
             }
         }
         for line in lines {
-            // A line may be truncated by a crash. Its step then counts as not recorded.
+            // Skip a line that was truncated by a crash. The progress that it was meant to record is then ignored.
             let Ok(Line { unit, at, done }) = serde_json::from_str(&line?) else { continue };
             progress.entry(unit).or_default().record(at, done);
         }
         if file.metadata()?.len() == 0 {
             writeln!(file, "{what}")?;
         } else {
-            // Terminate a line that may have been truncated.
+            // A crash may have truncated the last line of the file. Write a line break, so that the next record starts on a line of its
+            // own.
             writeln!(file)?;
         }
         Ok(Self { path: path.to_owned(), state: Mutex::new((file, progress)) })
@@ -105,7 +106,7 @@ impl ProgressFile {
     fn record(&self, unit: &Unit, at: i64, done: bool) -> anyhow::Result<()> {
         let line = serde_json::to_string(&Line { unit: unit.to_string(), at, done })? + "\n";
         let mut state = self.state.lock();
-        state.0.write_all(line.as_bytes()).with_context(|| format!("write {}", self.path.display()))
+        state.0.write_all(line.as_bytes()).with_context(|| format!("cannot write {}", self.path.display()))
     }
 }
 

@@ -11,7 +11,7 @@ const NEIGHBOURS: usize = 8;
 /// as a pause in profiling.
 const LONE_GAP_MAX_MS: i64 = 120_000;
 
-/// The profiles of one series at one moment.
+/// The profiles that the source server has for one series at one timestamp.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Arrival {
     pub(super) time_ms: i64,
@@ -38,7 +38,7 @@ pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
 }
 
 /// Returns the names of the labels that were set on single samples and not on a whole process. The source server splits one push into
-/// several series by these labels. So they are the labels that differ between series with the same push.
+/// several series by these labels. So they are found by comparing the series that contain the same push.
 pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
     let mut first_of = HashMap::new();
     let mut names = BTreeSet::new();
@@ -66,8 +66,8 @@ pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i6
     let gaps: Vec<i64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
     let mut steps: BTreeMap<i64, StepPushes> = BTreeMap::new();
     for (at, (time_ms, profiles)) in pushes.into_iter().enumerate() {
-        // A profile's duration is the gap to the next push. If that gap is a pause in profiling, use the previous gap, or else the
-        // following one.
+        // Estimate a profile's duration as the time until the next push. If profiling was paused in that time, use the gap before this push
+        // instead, or else the gap after the next push.
         let candidates = [Some(at), at.checked_sub(1), Some(at + 1)];
         let duration_ms = candidates.into_iter().flatten().find_map(|at| regular_gap(&gaps, at)).unwrap_or_default();
         let step = steps.entry(step_of(time_ms, step_ms)).or_insert(StepPushes { time_ms, ..StepPushes::default() });

@@ -23,8 +23,8 @@ use super::rhythm::{Arrival, StepPushes};
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
 /// Maximum time range of a request that lists individual pushes. This limits the size of the response.
 const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;
-/// The `step` of the queries that list individual pushes, and so the precision of push times. Every `--step` is a multiple of it, and 0.25
-/// seconds has no floating-point rounding error.
+/// The time resolution of the queries that list individual pushes, and so the precision of push times. 250 ms is chosen because it divides
+/// every `--step`, and because 0.25 seconds is exact in floating point.
 const TICK_MS: i64 = 250;
 
 /// A server that supports the Pyroscope API.
@@ -73,7 +73,7 @@ impl Source {
                 averages.extend(points.into_iter().map(|point| (point.timestamp, point.value)));
             }
             request.exemplar_type = ExemplarType::Individual.into();
-            // Skip the point at `start`, which belongs to the previous range.
+            // Skip the data point at `start`, which belongs to the preceding time range.
             for point in self.points(&request).await?.into_iter().filter(|point| point.timestamp > start) {
                 arrivals.push(arrival(averages.get(&point.timestamp).copied(), point));
             }
@@ -112,18 +112,19 @@ impl Source {
         let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
         let request = ReadingsRequest { step_ms: Some(step_ms), include: vec![Part::Series], ..request };
         let report = self.readings(&request).await?;
-        // The server repeats the previous value for a time step without a push. So a step counts only if its value is 0 or differs from the
-        // previous one.
+        // Find the time steps that may have had a push. For a step without a push, the server repeats the previous value. So keep a step
+        // only if its value is 0 or differs from the previous value.
         let before = std::iter::once(&None).chain(&report.series);
         let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
         let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
-        // An interval of `/api/v1/readings` includes its start, whereas a time step of the import includes its end. Each interval therefore
-        // overlaps two steps, so return the ends of both.
+        // The report's intervals include their start, but the import's time steps include their end. So the interval `[60 s, 120 s)`
+        // overlaps the steps that end at 60 s and at 120 s. Return both ends.
         Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
     }
 
-    /// Asks the source server for the number, first time and total duration of a process's pushes in a range. The duration is chosen so
-    /// that the merged profile shows the same rate as on the source server. That server must [have `/api/v1/readings`](Self::has_readings).
+    /// Asks the source server about the pushes of one process in a time range: their number, the time of the first, and their total
+    /// duration. With that duration, the merged profile shows the same cost per second as on the source server. That server must [have
+    /// `/api/v1/readings`](Self::has_readings).
     pub(super) async fn measure(&self, process: &Unit, range: [i64; 2]) -> anyhow::Result<MeasuredStep> {
         let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
         let report = self.readings(&request).await?;
@@ -151,13 +152,14 @@ impl Source {
 
 /// Whether `server` has a profile of the series `unit` in the `step_ms` milliseconds that end at the time `at`.
 pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64) -> anyhow::Result<bool> {
-    // The first point of a response covers its interval including the start, which belongs to the previous time step. So request one extra
-    // point before `at`, and ignore it.
+    // The first point of a response also counts profiles at the very start of its interval, which belong to the previous time step. So
+    // request one extra point before `at`, which makes `at` the second point.
     let points = points(server, &points_request(unit, [at - step_ms, at], step_ms)).await?;
     Ok(points.iter().any(|point| point.timestamp == at))
 }
 
-/// Returns the number of seconds that the profiles behind `reading` (a rate, average or sum) cover. Returns 0 if they state no duration.
+/// Returns the total duration, in seconds, of the profiles from which the cost `reading` was computed. Returns 0 if the profiles state no
+/// duration.
 fn seconds(reading: &Reading, kind: &ProfileType) -> f64 {
     match reading.measure {
         Measure::Sum => 0.0,

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use flamelake_api::google::v1::{Function, Location, Profile};
 
-/// The sample types of Go's heap profiles and of its mutex and block profiles. The number says how many types at the start of each list are
-/// cumulative.
+/// The sample types of Go's heap profiles, and those of its mutex and block profiles. Each list comes with the number of its leading types
+/// that are cumulative. For a heap profile, these are `alloc_objects` and `alloc_space`.
 const SHAPES: [(&[&str], usize); 2] =
     [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
 
@@ -14,7 +14,7 @@ const SHAPES: [(&[&str], usize); 2] =
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     sums: HashMap<u64, Vec<i64>>,
-    /// The sampling rate. Values of different rates cannot be subtracted.
+    /// The sampling period of the profile. Profiles with different periods cannot be subtracted from each other.
     pub(crate) period: i64,
 }
 
@@ -37,7 +37,7 @@ impl Counters {
         counters
     }
 
-    /// The sum of all values, which never falls while a process runs.
+    /// The sum of all cumulative values. It never falls while the profiled process runs.
     pub(crate) fn total(&self) -> i64 {
         self.sums.values().flatten().fold(0, |total, value| total.saturating_add(*value))
     }
@@ -63,9 +63,11 @@ impl Counters {
         both.flat_map(|values| values.enumerate().map(|(column, (before, now))| (column, *before, *now)))
     }
 
-    /// Whether this profile still has nearly all stacks of `earlier`: 90 % by number, or 99 % by each cumulative value. A few may be
-    /// missing, because a running process can drop stacks from its profile. Mistaking that for a restart would count everything since the
-    /// start of the process again.
+    /// Whether this profile still has nearly all stacks of `earlier`. That means 90 % of the stacks, or stacks that make up 99 % of each
+    /// cumulative value.
+    ///
+    /// A running process can drop a few stacks from its profile. If that were mistaken for a restart, everything since the start of the
+    /// process would be counted again.
     fn keeps_stacks_of(&self, earlier: &Self) -> bool {
         let used = || earlier.sums.iter().filter(|(_, values)| values.iter().any(|value| *value > 0));
         let gone = || used().filter(|(key, _)| !self.sums.contains_key(*key));
@@ -84,8 +86,8 @@ impl Counters {
     pub(crate) fn subtract_from(mut self, profile: &Profile) -> Profile {
         let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
         for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
-            // Several samples can have the same stack and labels, and so share one earlier counter. Subtract from each in turn until that
-            // counter is used up.
+            // Several samples can have the same stack and labels, but the earlier profile has only one total for all of them. Subtract that
+            // total from these samples in turn until nothing is left of it.
             for (value, left) in sample.value.iter_mut().zip(self.sums.get_mut(&key).into_iter().flatten()) {
                 let part = (*left).min(*value).max(0);
                 (*value, *left) = (*value - part, *left - part);
@@ -96,7 +98,8 @@ impl Counters {
     }
 }
 
-/// Whether a heap profile is a delta profile. Only a delta can have a stack with memory in use but no allocations.
+/// Whether a heap profile is the difference between two profiles. Only such a profile can have a stack with memory in use but no
+/// allocations.
 pub(crate) fn is_difference(profile: &Profile) -> bool {
     profile.sample.iter().any(|sample| matches!(sample.value[..], [0, 0, _, held] if held > 0))
 }
@@ -133,7 +136,8 @@ fn sample_keys(profile: &Profile) -> Vec<u64> {
     let keys = profile.sample.iter().map(|sample| {
         let mut hasher = DefaultHasher::new();
         sample.location_id.iter().for_each(|id| places.get(id).hash(&mut hasher));
-        // Numeric labels are left out, as on the server. The size of an allocation is an average that can change between files.
+        // Leave numeric labels out of a sample's identity, as the server does. For example, the label with the allocation size is an
+        // average that can change between files.
         let texts = sample.label.iter().filter(|label| label.str != 0);
         let mut labels: Vec<_> = texts.map(|label| (text(profile, label.key), text(profile, label.str))).collect();
         labels.sort_unstable();

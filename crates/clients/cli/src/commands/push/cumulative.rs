@@ -17,7 +17,8 @@ const PROCESSES_MAX: usize = 32;
 /// The labels of a pushed profile, including `__name__`.
 pub(super) type SeriesKey = BTreeMap<String, String>;
 
-/// What to do with the cumulative values of a file. The numbers are positions in the list of files.
+/// What to do with the cumulative values of a profile file. The `usize` of a variant is the index of an earlier file in the list of files
+/// to push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
     /// The values are sent unchanged, because there is no earlier file to subtract.
@@ -38,14 +39,15 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
         let Some((key, profile)) = load(file).filter(|(_, profile)| !cumulative_types(profile).is_empty()) else {
             continue;
         };
-        // Files without a time are ordered by their values.
+        // Sort the files by their timestamps. Files without a timestamp are sorted by the sum of their cumulative values, which grows over
+        // time.
         let order = (profile.time_nanos, Counters::from_profile(&profile).total(), file);
         series.entry((key, cumulative_types(&profile), profile.period)).or_default().push(order);
     }
     let mut treatments = vec![None; files];
     let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
-    // Detect series whose files have more than one sampling rate. The first file of each rate then only serves as the baseline for the next
-    // file, and its cumulative values are not stored.
+    // Detect series whose files have different sampling rates. In such a series, the cumulative values of the first file of each rate are
+    // not stored. They are only subtracted from the next file.
     let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));
     for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
@@ -83,8 +85,9 @@ fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
     if previous.iter().all(Option::is_none) {
         return Treatment::Whole;
     }
-    // This file does not belong to any known process, so it looks like a restart of the previous file's process. But if that process has
-    // later files, it is still running. This file then comes from another process, whose start time is unknown.
+    // This file's values do not continue those of any known process. So assume that the process of the preceding file has restarted, unless
+    // that process also has later files. In that case, this file comes from another process with an unknown start time, and only serves as
+    // a baseline.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
     before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
 }
@@ -98,8 +101,8 @@ impl Treatment {
         }
     }
 
-    /// Returns the profiles to send instead of the file, or `None` to send the file itself. Non-cumulative values keep
-    /// the file's timestamp. The increase of cumulative values gets the timestamp of the earlier file.
+    /// Returns the profiles to send instead of the file, or `None` to send the file itself. Non-cumulative values keep the file's
+    /// timestamp. Cumulative values are replaced by their increase since the earlier file, and get that file's timestamp.
     pub(super) fn apply(self, profile: &Profile, earlier: Option<&Profile>) -> Option<Vec<Profile>> {
         if self == Self::Whole {
             return None;

@@ -13,9 +13,8 @@ use crate::pprof_endpoint::Endpoint;
 /// The length of a CPU profile, unless the address states one.
 const CPU_SECONDS: u64 = 10;
 
-/// Downloads a profile, and returns the URL to show in messages and the profile's bytes. If `address` is the base URL of a program,
-/// `--kind` selects the profile, by default CPU time. It also adds labels to `push`: the same ones that `flamelake scrape` would give the
-/// program.
+/// Downloads a profile, and returns its URL (for messages) and its bytes. If `address` is the base URL of a program, `--kind` selects the
+/// profile, by default CPU time. The function also adds the labels to `push` that `flamelake scrape` would give the program.
 pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(PathBuf, Bytes)> {
     let endpoint = Endpoint::new(address, &push.credentials)?;
     let folder = endpoint.folders().remove(0);
@@ -27,7 +26,7 @@ pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(P
     if let Some(seconds) = seconds {
         print_to_stderr(&format!("profiling for {seconds} s: {shown}"));
     }
-    let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown} {error}"))?;
+    let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown}: {error}"))?;
     if push.label(label_name::SERVICE_NAME).is_none() {
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         // Only a pprof endpoint can report the program's name. Any other URL is a plain file on a web server.
@@ -48,7 +47,7 @@ fn path_of(kind: Option<&str>) -> anyhow::Result<&'static str> {
     let word = kind.replace(['_', '-'], "");
     let found = starts.into_iter().chain(named).find(|(start, _)| word.starts_with(start)).map(|(_, path)| path);
     found.ok_or_else(|| {
-        anyhow!("--kind {kind:?} is not a profile of Go: choose cpu, heap, goroutine, goroutineleak, mutex or block")
+        anyhow!("--kind {kind:?} is not a kind of profile that Go programs serve: choose cpu, heap, goroutine, goroutineleak, mutex or block")
     })
 }
 

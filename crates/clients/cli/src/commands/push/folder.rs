@@ -34,8 +34,8 @@ const EXTENSIONS: [&str; 22] = [
     "callgrind",
     "kcg",
 ];
-/// Words in file names that indicate what a profile measures, each with its value for `--kind`. A word with an empty value is removed from
-/// the name but does not set a kind.
+/// Words in file names that indicate what a profile measures, each with the matching value of `--kind`. For example, `heap` means
+/// `inuse_space`. A word with an empty value is only stripped from the file name.
 const KIND_WORDS: [(&str, &str); 21] = [
     ("cpu", "cpu"),
     ("wall", "wall"),
@@ -106,8 +106,8 @@ pub(crate) fn list_files(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Derives the labels and the kind from a path below the folder `root`. The service comes from the first of these that exists: a label, a
-/// folder in the path, the file name, `root`.
+/// Derives a file's labels and its `--kind` from its path below the folder `root`. The service name is taken from a `service_name=…` part
+/// of the path. Failing that, it is the name of a folder in the path, then the file name, and finally `root`.
 fn parse_path(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>) {
     let parts: Vec<String> = path
         .components()
@@ -174,7 +174,8 @@ fn trim_pprof_words(stem: &str) -> &str {
     name
 }
 
-/// Strips the trailing words of a file name that give the kind or the time, and stores the kind in `kind`.
+/// Strips trailing words such as `-cpu` or `-2026-11-22` from a file name. If one of them says what the profile measures, the matching
+/// value of `--kind` is stored in `kind`.
 fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'a str {
     if stem.is_empty() {
         return stem;

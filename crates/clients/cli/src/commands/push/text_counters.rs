@@ -4,8 +4,8 @@ use bytes::Bytes;
 use flamelake_formats::{AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, decode};
 use flamelake_model::label_name;
 
-/// Converts a cumulative text profile to a pprof without a timestamp, and returns it with its `__name__`. Returns
-/// `None` if the file is not cumulative or cannot be read completely.
+/// Converts a text profile with cumulative values to a pprof profile without a timestamp. Returns the value of its label `__name__`, and
+/// the pprof bytes. Returns `None` if the file is not cumulative or cannot be read completely.
 pub(super) fn as_pprof(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(String, Bytes)> {
     let (series, pprof) = convert(format, plain, bytes_max)?;
     (series.label(label_name::DELTA) == "true").then(|| (series.label(label_name::NAME).to_owned(), pprof))

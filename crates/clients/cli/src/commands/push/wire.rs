@@ -58,7 +58,8 @@ struct PartialSuccess {
 /// Prepares the POST request for a file. `file` has its original bytes, and `plain` its decompressed bytes.
 pub(super) fn post(push: &Push, format: Format, file: &Bytes, plain: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
-        // OTLP carries its own labels and times. If the user overrides them, the file goes to `/ingest` like any other.
+        // An OTLP file contains its own labels and times, and goes to the OTLP route. If the user overrides them with flags, the file goes
+        // to `/ingest` like the other formats.
         Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf),
         Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
         _ => (ingest_path(push, format)?, "application/octet-stream", ResponseFormat::Ingest),
@@ -86,7 +87,8 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_profile_type_suffix(end));
-    // For these formats, the server would mistake the end of a service name such as `shop.cpu` for the profile kind.
+    // For these formats, the server reads a suffix such as `.cpu` as the kind of profile. It would therefore misread a service that is
+    // named `shop.cpu`.
     let is_misleading =
         matches!(format, Format::Speedscope | Format::Pstats | Format::Callgrind) && kind.is_none() && ends_in_kind();
     // The application name in the `name` parameter allows fewer characters than a label value. If the service name cannot be used there,

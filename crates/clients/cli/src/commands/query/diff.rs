@@ -40,7 +40,7 @@ pub(super) async fn show(
         show_warnings(queries.client());
         if gate.fail_over.is_some() && !view.fail_if_empty {
             bail!(
-                "neither the candidate nor the baseline has profiles, so --fail-over was not checked: {}",
+                "neither the candidate nor the baseline has profiles, so the growth limit of --fail-over was not checked: {}",
                 explain_empty(queries).await
             );
         }
@@ -61,13 +61,13 @@ pub(super) async fn show(
     for (name, queries, side) in [("baseline", base, &found.baseline), ("candidate", queries, &found.candidate)] {
         if side.profiles == 0 {
             let of = format!("{} from {}", queries.selector, show_range(queries.range));
-            ensure!(gate.fail_over.is_none(), "the {name} has no profiles, so --fail-over was not checked: {of}");
+            ensure!(gate.fail_over.is_none(), "the {name} has no profiles, so the growth limit of --fail-over was not checked: {of}");
             print_to_stderr(&format!("flamelake: the {name} has no profiles: {of}"));
         }
     }
     ensure!(
         !(listed.is_empty() && view.fail_if_empty),
-        ExitError::Empty("the profiles of both sides have no samples".to_owned())
+        ExitError::Empty("neither the baseline's nor the candidate's profiles have samples".to_owned())
     );
     gate.check(&found)
 }

@@ -106,7 +106,8 @@ fn choose_one(mut types: Vec<String>) -> Option<String> {
     Some(chosen)
 }
 
-/// Returns the average value that `top` shows for a state type, such as memory in use. Returns `None` for other types.
+/// For a profile type that measures a current level, such as memory in use, returns the average that `flamelake top` shows. Returns `None`
+/// for other types.
 async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Result<Option<f64>> {
     if is_cpu_profile_type(profile_type) {
         return Ok(None);
@@ -145,6 +146,6 @@ fn save(file: &Path, bytes: &[u8]) -> anyhow::Result<()> {
         );
         return print_bytes(bytes);
     }
-    std::fs::write(file, bytes).with_context(|| format!("write {}", file.display()))?;
+    std::fs::write(file, bytes).with_context(|| format!("cannot write {}", file.display()))?;
     print(&format!("wrote {} ({} bytes)\n", file.display(), bytes.len()))
 }

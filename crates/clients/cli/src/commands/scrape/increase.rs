@@ -1,9 +1,9 @@
-//! Converts the successive profiles of one program into the profiles to store. Non-cumulative values are kept as they
-//! are, and cumulative values are replaced by their increase.
+//! Converts the successive profiles of one program into the profiles to store. Non-cumulative values are kept as they are. Cumulative
+//! values are replaced by their increase since the previous profile.
 //!
-//! The first profile is only a baseline, because the age of the process is unknown. The same applies after a change of
-//! the sampling rate, because Go rescales old samples too. If values have clearly fallen, the process has restarted,
-//! and they count in full.
+//! The cumulative values of the first profile are not stored, because it is unknown how much time they cover. The same applies after a
+//! change of the sampling rate, because Go then rescales old samples too. If values have clearly fallen, the process has restarted, and the
+//! new values are stored in full.
 
 use flamelake_api::google::v1::Profile;
 
@@ -28,8 +28,9 @@ impl History {
 
     /// Records the next scraped profile, and returns the profiles to push for it.
     ///
-    /// `down_ns` is the last time at which the program was unreachable. After a restart, the new process's values are taken to cover only
-    /// the time after `down_ns`. Spreading them over the time since the previous profile would make their rate too low.
+    /// `down_ns` is the last time at which the program was unreachable, in Unix nanoseconds. If the program has restarted, its values are
+    /// assumed to cover only the time after `down_ns`. Using the whole time since the previous profile would make the cost per second too
+    /// low.
     pub(super) fn advance(&mut self, profile: Profile, down_ns: i64) -> Step {
         if cumulative_types(&profile).is_empty() {
             return Step { profiles: vec![profile], is_restart: false };

@@ -20,7 +20,8 @@ impl Kind {
     pub(super) const ALL: [Self; 7] =
         [Self::Cpu, Self::Heap, Self::Goroutine, Self::Mutex, Self::Block, Self::Goroutineleak, Self::Fgprof];
 
-    /// Whether the profile is recorded during the request, so that the request takes as long as the profile's duration.
+    /// Whether the program records this kind of profile while the HTTP request is open, as for CPU profiles. The request then takes as long
+    /// as the profile's duration.
     pub(super) fn is_timed(self) -> bool {
         matches!(self, Self::Cpu | Self::Fgprof)
     }

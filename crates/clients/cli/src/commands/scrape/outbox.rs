@@ -115,7 +115,7 @@ impl Outbox {
                 continue;
             }
             let send = async |parcel: &QueuedProfile| {
-                let late = || Err(anyhow!("{} did not answer within a minute", client.base_url()).into());
+                let late = || Err(anyhow!("the server {} did not answer within a minute", client.base_url()).into());
                 timeout(TIMEOUT, client.push(&parcel.request)).await.unwrap_or_else(|_| late())
             };
             let outcomes = join_all(parcels.iter().map(send)).await;

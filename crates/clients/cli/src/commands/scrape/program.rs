@@ -112,7 +112,7 @@ impl<'a> Program<'a> {
         loop {
             self.report(kind, fetched.as_ref().err(), is_served);
             is_served |= !matches!(fetched, Err(FetchError::Missing(_)));
-            // Store the result, and decide from it when to send the next request.
+            // Store the profile if the fetch succeeded. The outcome of the fetch also decides when the next request is sent.
             let next = match fetched {
                 Ok(profile) => {
                     self.store(kind, profile, &mut history);
@@ -173,19 +173,19 @@ impl<'a> Program<'a> {
         let address = self.endpoint.show("");
         let mut problems = self.problems.borrow_mut();
         match problem {
-            // Print "unreachable" only if this kind of profile was not already failing in that way. Checking `is_down` alone is not enough:
-            // if just one path fails, the other kinds keep clearing it, and the message would repeat.
+            // Report the program as unreachable only if the previous fetch of this kind of profile did not fail in the same way. The flag
+            // `is_down` alone would not prevent repeated messages, because each successful fetch of another kind resets it.
             Some(problem @ FetchError::Down(_)) => {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
                 let before = problems.insert(kind.display_name(), problem.clone());
                 if !matches!(before, Some(FetchError::Down(_))) && !self.is_down.replace(true) {
-                    print_to_stderr(&format!("{address} {problem}; trying again every second"));
+                    print_to_stderr(&format!("{address}: {problem}; trying again every second"));
                 }
             }
             Some(FetchError::Missing(_)) if !is_served => {}
             Some(problem) => {
                 if problems.insert(kind.display_name(), problem.clone()).as_ref() != Some(problem) {
-                    print_to_stderr(&format!("{} profile: {address} {problem}; trying again", kind.display_name()));
+                    print_to_stderr(&format!("{} profile: {address}: {problem}; trying again", kind.display_name()));
                 }
             }
             None => {
@@ -231,7 +231,7 @@ async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, V
             } else {
                 ""
             };
-            print_to_stderr(&format!("{} {problem}{advice}; trying again", endpoint.show(&folder)));
+            print_to_stderr(&format!("{}: {problem}{advice}; trying again", endpoint.show(&folder)));
         }
         let pause =
             if matches!(problem, FetchError::Down(_) | FetchError::Slow(_)) { RETRY } else { schedule.interval };
@@ -251,8 +251,8 @@ async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> F
         }
     }
     match fetched {
-        // Treat a 401 or 403 for the wall-clock profiler fgprof as "not served". Its path is outside the pprof base path, so the refusal
-        // probably comes from the program's other routes.
+        // Treat a 401 or 403 for the wall-clock profiler fgprof as "the program does not serve this profile". The path of fgprof is outside
+        // `/debug/pprof`, so the refusal probably comes from the program's ordinary access control.
         Err(FetchError::Denied(status)) if kind == Kind::Fgprof => Err(FetchError::Missing(status.to_string())),
         other => other,
     }
@@ -262,7 +262,7 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     let clock = SystemClock::shared();
     let began_ns = clock.unix_nanos();
     let body = endpoint.fetch(path, seconds, false).await?;
-    let damaged = |error: String| FetchError::Failed(format!("sent a damaged profile: {error}"));
+    let damaged = |error: String| FetchError::Failed(format!("the program sent a damaged profile: {error}"));
     let plain = decompress(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
     let plain = match Format::detect(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
         Format::Pprof => plain,

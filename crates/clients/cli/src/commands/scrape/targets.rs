@@ -111,11 +111,11 @@ impl<'de> Deserialize<'de> for ShortOrLong {
 }
 
 fn parse(text: &str) -> anyhow::Result<Vec<Entry>> {
-    // Remove comment lines first. YAML parses one address per line as a single multi-line string, which must not
-    // contain comments.
+    // Remove comment lines first. The file may simply list one address per line. YAML reads such a file as one multi-line string, and does
+    // not allow comments inside it.
     let lines: Vec<&str> =
         text.lines().map(|line| if line.trim_start().starts_with('#') { "" } else { line }).collect();
-    ensure!(lines.iter().any(|line| !line.trim().is_empty()), "the file lists no targets");
+    ensure!(lines.iter().any(|line| !line.trim().is_empty()), "the file lists no targets: add the addresses of the programs to scrape");
     Ok(serde_yaml_ng::from_str::<Entries>(&lines.join("\n"))?.0)
 }
 
@@ -132,8 +132,8 @@ pub(super) fn list(
         let read = || parse(&read_text(file)?);
         entries.extend(read().with_context(|| format!("--targets {}", file.display()))?);
     }
-    ensure!(!entries.is_empty(), "the file lists no targets");
-    ensure!(entries.len() <= TARGETS_MAX, "there are more than {TARGETS_MAX} targets: use Grafana Alloy for a fleet");
+    ensure!(!entries.is_empty(), "the file lists no targets: add the addresses of the programs to scrape");
+    ensure!(entries.len() <= TARGETS_MAX, "there are more than {TARGETS_MAX} targets, which is the limit of flamelake scrape: use Grafana Alloy for more programs");
     let beside_file = |path: PathBuf| file.and_then(Path::parent).map_or(path.clone(), |folder| folder.join(path));
     let mut targets = Vec::new();
     let mut seen = BTreeSet::new();
@@ -153,13 +153,13 @@ pub(super) fn list(
         let labels: BTreeMap<String, String> = labels.iter().cloned().chain(entry.labels).collect();
         ensure!(
             !labels.contains_key(label_name::NAME),
-            "{address}: the label __name__ cannot be set, because it names each profile"
+            "{address}: the label __name__ cannot be set, because flamelake scrape sets it to the kind of each profile"
         );
         ensure!(seen.insert(address.clone()), "{address} is listed twice, so its profiles would count twice");
         targets.push(ScrapeTarget { endpoint, labels });
     }
-    // If several targets share a host, port and labels, add the path to `instance`. Otherwise the server would treat
-    // them as one process.
+    // If several targets have the same host, port and labels, append each one's URL path to its label `instance`. Otherwise the server
+    // would treat them as one process.
     let names = Vec::from_iter(targets.iter().map(|it| (it.endpoint.instance(), it.labels.clone())));
     for (target, name) in
         targets.iter_mut().zip(&names).filter(|(_, own)| names.iter().filter(|other| other == own).count() > 1)

@@ -25,13 +25,13 @@ pub struct Arguments {
     pub until_ms: Option<i64>,
     /// The URL of a server that is asked to flush its recent profiles to blocks before the query.
     pub url: Option<String>,
-    /// The server flags that specify where the data is stored.
+    /// The configuration flags of the Flamelake server, such as `--config.file`, that say where the profiles are stored.
     pub flags: Vec<String>,
 }
 
 impl Arguments {
-    /// Parses the arguments, using `specs` to recognise which server flags take a value. Returns `None` if the user asked for help.
-    pub fn parse(arguments: &[String], specs: &[KeySpec]) -> anyhow::Result<Option<Self>> {
+    /// Parses the arguments, using `server_key_specs` to recognise which server flags take a value. Returns `None` if the user asked for help.
+    pub fn parse(arguments: &[String], server_key_specs: &[KeySpec]) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
             tenant: TenantId::anonymous(),
@@ -46,7 +46,7 @@ impl Arguments {
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             let Some(name) = flag_name(argument) else {
-                ensure!(all.statement.is_none(), "put the whole statement in quotes: {argument} is a second argument");
+                ensure!(all.statement.is_none(), "unexpected second argument {argument}: put the whole statement in quotes");
                 all.statement = Some(argument.clone());
                 continue;
             };
@@ -67,7 +67,7 @@ impl Arguments {
                 _ => {
                     all.flags.push(argument.clone());
                     let spec =
-                        specs.iter().find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
+                        server_key_specs.iter().find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
                     let stands_alone = spec.is_some_and(|spec| spec.kind == "bool");
                     if !argument.contains('=') && !stands_alone {
                         all.flags.extend(rest.next().cloned());

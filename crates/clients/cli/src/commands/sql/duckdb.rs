@@ -50,7 +50,7 @@ impl DuckDb {
         let found = if old.is_empty() { "neither was found".to_owned() } else { old.join(", ") };
         bail!(
             "flamelake sql requires DuckDB {MAJOR_VERSION_MIN}.0 or later, as the program duckdb or as a module of python3 ({found}): \
-             pip install 'duckdb>={MAJOR_VERSION_MIN}', or see https://duckdb.org. flamelake sql --print prints the views for another DuckDB"
+             pip install 'duckdb>={MAJOR_VERSION_MIN}', or see https://duckdb.org. To use a DuckDB that is installed elsewhere, get the SQL of the views with flamelake sql --print"
         )
     }
 
@@ -63,8 +63,8 @@ impl DuckDb {
 
     /// Runs the setup script and a statement, and prints the result.
     #[boxed]
-    pub async fn run(&self, script: &str, statement: &str, output: Format) -> anyhow::Result<()> {
-        let file = write_script(script)?;
+    pub async fn run(&self, setup_sql: &str, statement: &str, output: Format) -> anyhow::Result<()> {
+        let file = write_script(setup_sql)?;
         let mut command = match self {
             Self::Shell(program) => {
                 let format = match output {
@@ -90,10 +90,10 @@ impl DuckDb {
         command.stdin(Stdio::null());
         let ended = match output {
             Format::Csv => run_with_csv_filter(command).await,
-            // DuckDB escapes control characters itself in these formats.
+            // Table and JSON output needs no filter, because DuckDB escapes control characters in it.
             Format::Table | Format::Json => run_to_end(command, CtrlC::EndsCommand).await,
         };
-        let ended = ended.with_context(|| format!("run {}", self.name()))?;
+        let ended = ended.with_context(|| format!("cannot run {}", self.name()))?;
         // It is not a failure if the reader closes the pipe early, as `| head` does.
         let is_good = ended.success() || ended.signal() == Some(SIGPIPE);
         ensure!(is_good, "{} could not run the statement ({ended})", self.name());
@@ -102,8 +102,8 @@ impl DuckDb {
 
     /// Runs the setup script and opens an interactive prompt.
     #[boxed]
-    pub async fn open_prompt(&self, script: &str) -> anyhow::Result<()> {
-        let file = write_script(script)?;
+    pub async fn open_prompt(&self, setup_sql: &str) -> anyhow::Result<()> {
+        let file = write_script(setup_sql)?;
         let mut command = match self {
             Self::Shell(program) => {
                 let mut command = Command::new(program);
@@ -118,7 +118,7 @@ impl DuckDb {
         };
         command.env("FLAMELAKE_SQL_HISTORY", history().unwrap_or_default());
         // Ignore the exit status of an interactive session.
-        run_to_end(command, CtrlC::HandledByDuckDb).await.with_context(|| format!("run {}", self.name()))?;
+        run_to_end(command, CtrlC::HandledByDuckDb).await.with_context(|| format!("cannot run {}", self.name()))?;
         Ok(())
     }
 }
@@ -156,7 +156,7 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
 async fn run_with_csv_filter(mut command: Command) -> anyhow::Result<ExitStatus> {
     command.stdout(Stdio::piped());
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
-    let csv = File::from(running.stdout.take().context("cannot capture DuckDB's standard output")?.into_owned_fd()?);
+    let csv = File::from(running.stdout.take().context("internal error: cannot capture DuckDB's standard output")?.into_owned_fd()?);
     let copying = flamelake_runtime::spawn_blocking(move || {
         let out = std::io::stdout();
         let is_terminal = out.is_terminal();
