@@ -19,11 +19,11 @@ fn main() {
     println!("cargo::rustc-env=FLAMELAKE_BUILD_BRANCH={}", branch.unwrap_or_default());
 }
 
-/// Returns git's files that change when HEAD points to another commit: HEAD, its log, its branch and the packed refs.
+/// Returns the files in `.git` that change when HEAD moves to another commit: HEAD, its reflog, the current branch and the packed refs.
+/// Cargo reruns this script when one of them changes.
 ///
-/// Git prints the paths relative to the package where it can. Cargo reads them the same way, so several clones can share a target folder.
-/// Only existing paths are returned, because a missing one would cause a rebuild every time. A packed branch has no file, so its folder is
-/// watched until the next commit writes the file.
+/// The paths are relative to the package where possible, so several clones can share a target folder. Missing paths are left out, because
+/// they would cause a rebuild every time. If the branch exists only in the packed refs, its folder is returned instead of its file.
 fn files_following_head() -> Vec<PathBuf> {
     let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
     let names = ["HEAD", "logs/HEAD", "packed-refs"].map(str::to_owned).into_iter().chain(branch);

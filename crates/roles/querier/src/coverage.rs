@@ -27,8 +27,7 @@ pub(crate) struct CoverageInput {
     pub(crate) group_by: Vec<String>,
     /// The step of the series. With `None`, it is chosen from the length of the range.
     pub(crate) step_ms: Option<i64>,
-    /// If true, the caller does not need each process separately. Similar processes of a service may then be returned as one sum, called a
-    /// pool.
+    /// If true, the answer may add up similar processes of a service instead of listing each one. Such a sum is called a pool.
     pub(crate) may_pool: bool,
 }
 
@@ -57,8 +56,8 @@ impl Querier {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
-                // The answer was too large. First retry with one time bucket per point of the chart instead of finer ones. The chart keeps
-                // all its points.
+                // The answer was too large. So far, each point of the chart was read as several shorter time buckets. Retry with one bucket
+                // per point, which still gives the chart all its points.
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
                 Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
@@ -72,10 +71,10 @@ impl Querier {
         run_blocking(move || Readings::new(parts, scope)).await
     }
 
-    /// Queries the times and totals of the pushes of each profile type.
+    /// Queries when profiles of each selected type were pushed, and their totals.
     ///
-    /// An answer can report new sample labels, which are labels that differ between the samples of one push. They change which series count
-    /// as one process. So they are added to `sample_labels`, and all queries are repeated.
+    /// An answer can reveal a new sample label, which is a label that varies within one pushed profile. Series that differ only in such a
+    /// label come from the same process. So the label is added to `sample_labels`, and all queries are repeated.
     pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
@@ -90,8 +89,8 @@ impl Querier {
                 let query = PushCoverageQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // `Readings::new` expects the label `SAMPLING_RULE` last. Its value says which share of the profiles a sampling rule has
-                    // kept.
+                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored. `Readings::new`
+                    // expects it to be the last label.
                     group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
@@ -107,7 +106,7 @@ impl Querier {
             sample_labels.merge(new_labels);
         }
         Err(StatusError::invalid_argument(
-            "the selector depends on too many labels that differ between the samples of one profile: use fewer matchers",
+            "the selector filters on too many sample labels (labels that vary within one profile): use fewer matchers",
         ))
     }
 }

@@ -1,10 +1,11 @@
-//! Failover for an ingester that does not answer.
+//! Failover for an ingester that does not answer a query.
 //!
-//! Its rows are not in blocks yet, but its log is in the bucket, so another ingester (a *stand-in*) can answer from that log. A stand-in is
-//! queried immediately if the connection fails, or after a short delay if the ingester is silent. Only one of the two answers is used.
+//! The ingester's rows are not in blocks yet, but its write-ahead log is in the bucket. Another ingester, called a *stand-in*, can
+//! therefore answer from that log. It is queried at once if the connection fails, or after a short delay if the first ingester does not
+//! respond. Only one of the two answers is used.
 //!
-//! If no stand-in can answer, the query waits until the ingester is back. If a peer first turns the log into blocks and the ingester is
-//! removed from the ring, the query is planned again.
+//! If no stand-in can answer, the query waits for the ingester to come back. Meanwhile, another ingester may write the log into blocks and
+//! remove the failed ingester from the cluster. The query is then planned again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,8 @@ pub(crate) struct FailoverDeadline {
     /// The version of the cluster's member list with which the query was planned.
     pub(crate) epoch: u64,
     pub(crate) clock: SharedClock,
-    /// The deadline on the monotonic clock. Zero means that the query does not wait, as with partial results.
+    /// The time on the monotonic clock at which the query stops waiting for the ingester. It is zero if the query must not wait, because
+    /// partial results are allowed.
     pub(crate) until: Duration,
 }
 
@@ -61,8 +63,9 @@ impl FailoverDeadline {
             biased;
             answer = self.retry_until_deadline(member, request) => answer,
             () = self.until_removed(&member.name) => {
-                // The rows of the ingester are now in blocks, so the query must be planned again. If partial results are allowed,
-                // `unavailable` would only leave these rows out, so use another code.
+                // The ingester has left the cluster and its rows are now in blocks, so the query must be planned again. With partial
+                // results, the code `unavailable` would not cause that: the query would just go on without these rows. So use another code
+                // in that case.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
                 Err(StatusError::new(code, format!("ingester {} left the ring while the query was running", member.name)))
             }

@@ -117,11 +117,13 @@ impl FanOut {
         samples_max: u64,
     ) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
-        // The catalog version of the last attempt that failed because a block's file was missing.
+        // Set if an earlier attempt of this query failed because a block's file was missing. It holds the catalog version that this attempt
+        // used.
         let mut missed = None;
         let until = self.clock.monotonic() + self.failover_timeout;
         loop {
-            // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
+            // Read the list of ingesters before the catalog. An ingester that leaves between the two reads has first written its rows to
+            // blocks, so the catalog lists them.
             let IngesterSet { epoch, members, marking } = self.ingesters.all();
             let ring = Arc::clone(&self.ingesters);
             let clock = Arc::clone(&self.clock);
@@ -155,8 +157,8 @@ impl FanOut {
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
-                // Each retry of this kind requires another change of the ring, which is rare. So until the deadline, these retries do not
-                // count towards `REPLANS_MAX`.
+                // A retry because ingesters have joined or left cannot repeat often, as such changes are rare. So until the deadline, it
+                // does not count towards `REPLANS_MAX`.
                 ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
@@ -182,8 +184,8 @@ impl FanOut {
 
     /// Runs the query on the newest version of the tenant's catalog, and returns that version with the result.
     ///
-    /// The cached version is usually the newest, so the query starts on it while the catalog is being loaded. This hides the latency of the
-    /// bucket. If there is a newer version, the early result is discarded and the query runs again.
+    /// To save time, the query starts on the cached catalog while the newest one is loaded from the bucket. The two are usually the same.
+    /// If they differ, the first result is discarded and the query runs again.
     async fn query_newest_version<'a>(
         &self,
         tenant: &TenantId,
@@ -197,7 +199,8 @@ impl FanOut {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
                 Either::Right((answer, newest)) => (newest.await?, Either::Right(answer)),
             };
-            // The catalog returns the same `Arc` if nothing has changed. Only then is the early answer valid.
+            // The query has already started on the cached catalog. Its answer is valid only if the catalog has not changed, in which case
+            // loading returns the same `Arc`.
             if Arc::ptr_eq(&newest, &known) {
                 let answer = match early {
                     Either::Left(early) => early.await,
@@ -241,7 +244,8 @@ impl FanOut {
     }
 }
 
-/// Adds the log segments that the catalog records as lost to the answer's list of excluded data, like damaged blocks.
+/// Reports lost data in the answer. Each range of write-ahead log segments that the catalog records as lost is added to the answer's list
+/// of excluded data.
 fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
     let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.excluded.extend(state.lost.iter().map(note));

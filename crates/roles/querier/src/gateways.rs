@@ -1,7 +1,7 @@
-//! Sends a query to the store-gateways of its blocks, and to the next ones if those fail or do not answer
-//! (docs/design/queries.md#choosing-store-gateways).
+//! Sends a query to the store-gateways that are assigned to its blocks (docs/design/queries.md#choosing-store-gateways). If a store-gateway
+//! fails or does not answer, its blocks are requested from other store-gateways.
 //!
-//! The blocks of one call are answered either by that call or by the calls that replace it, never by both. So each block counts once.
+//! Only one answer is used for each block, so no block is counted twice.
 
 mod traffic;
 
@@ -29,7 +29,8 @@ const GATEWAYS_MAX: usize = 3;
 /// A store-gateway is pinged after this time without an answer, and has the same time again to answer the ping.
 const PING_AFTER: Duration = Duration::from_millis(500);
 
-/// Sends the query for each block to a store-gateway, usually its owner. If that one is unreachable or silent, it tries the next one.
+/// A client that divides the blocks of a query among the store-gateways. A block usually goes to the store-gateway that the hash ring
+/// assigns to it. If that one does not respond, the client tries another.
 pub struct ShardedGateways {
     members: Arc<dyn StoreGateways>,
     partial: bool,
@@ -48,7 +49,8 @@ struct Request {
 struct Group {
     member: ClusterMemberHandle<dyn StoreGatewayApi>,
     blocks: Vec<String>,
-    /// The estimated number of rows to read from these blocks. [`Traffic`] has already added it to the load of the store-gateway.
+    /// The estimated number of rows to read from these blocks. This number is already included in the load that [`Traffic`] records for the
+    /// store-gateway.
     expected_work: u64,
     /// The number of store-gateways that are queried concurrently, including this one.
     calls: usize,
@@ -60,7 +62,8 @@ struct Attempts {
     names: Vec<String>,
     /// Why the most recently tried store-gateway did not provide the answer.
     why: Option<String>,
-    /// Whether this call duplicates one to a slow store-gateway, which is still reading the same blocks.
+    /// Whether these blocks are being requested a second time because another store-gateway is slow. That store-gateway is still reading
+    /// them.
     is_repeating: bool,
 }
 
@@ -71,7 +74,8 @@ impl Attempts {
     }
 }
 
-/// The answers for a set of blocks. Each block is either in exactly one part, or is listed as unanswered.
+/// The answers of store-gateways for a set of blocks. Each block is covered either by exactly one answer in `parts`, or by a note in
+/// `unanswered`.
 #[derive(Default)]
 struct Answers {
     parts: Vec<(PartialAnswer, MemoryReservation)>,
@@ -89,11 +93,11 @@ enum Delay {
 }
 
 impl ShardedGateways {
-    /// Creates a client that distributes queries over the store-gateways in `members`. If `allows_partial_results` is true, unreachable
-    /// blocks are reported in the answer instead of failing the query.
-    pub fn new(members: Arc<dyn StoreGateways>, allows_partial_results: bool, clock: SharedClock) -> Self {
+    /// Creates a client that distributes queries over `store_gateways`. If `allows_partial_results` is true, unreachable blocks are
+    /// reported in the answer instead of failing the query.
+    pub fn new(store_gateways: Arc<dyn StoreGateways>, allows_partial_results: bool, clock: SharedClock) -> Self {
         let traffic = Mutex::new(Traffic::new(clock.monotonic()));
-        Self { members, partial: allows_partial_results, clock, traffic }
+        Self { members: store_gateways, partial: allows_partial_results, clock, traffic }
     }
 
     /// Returns the store-gateways that are left to try for a block, in the order of the ring.
@@ -144,8 +148,8 @@ impl ShardedGateways {
         })
     }
 
-    /// Returns the answer of the group's store-gateway, or else the answers of its fallbacks, whichever succeeds first. The remaining calls
-    /// are cancelled.
+    /// Requests the blocks of `group` from their store-gateway. If it fails or is slow, other store-gateways are asked too. Returns the
+    /// first successful answer and cancels the remaining calls.
     async fn query_group(&self, request: &Request, group: &Group, attempts: &Attempts) -> Result<Answers, StatusError> {
         let name = &group.member.name;
         let mut own = pin!(self.call(request, group));
@@ -203,14 +207,15 @@ impl ShardedGateways {
         query.query.limit_complete_tree_bytes(|bytes| bytes / calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
-                warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from the next one");
+                warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");
             }
         })?;
         self.traffic.lock().record_answer(&member.name, blocks, *expected_work, &part.0.stats);
         Ok(Answers { parts: vec![part], unanswered: Vec::new() })
     }
 
-    /// Checks once a second whether the next store-gateways should be queried too, and returns when they should.
+    /// Waits until the store-gateway of `group` is so slow or unresponsive that other store-gateways should be queried too. It checks this
+    /// once a second.
     async fn until_delayed(&self, group: &Group, attempts: &Attempts) -> Delay {
         let name = &group.member.name;
         let attempts = attempts.after(name, String::new());

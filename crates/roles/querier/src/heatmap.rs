@@ -40,7 +40,7 @@ pub(crate) fn render(groups: &[HeatmapDots], checked: &CheckedHeatmap) -> Result
 
 fn too_many_slots() -> StatusError {
     StatusError::resource_exhausted(format!(
-        "the heatmap has more than {SLOTS_MAX} slots (time columns of all series), which is the limit: use a larger step, a limit on series, a shorter range or fewer group-by labels"
+        "the heatmap is too large: its series together exceed the limit of {SLOTS_MAX} time slots; use a larger step, a shorter range, fewer group-by labels or a limit on the number of series"
     ))
 }
 
@@ -59,7 +59,8 @@ struct Rows {
 }
 
 impl Rows {
-    /// Spreads the rows between the smallest and the largest dot. Returns `None` if there are no dots.
+    /// Computes the value range of each heatmap row, by dividing the range from the smallest to the largest value evenly. Returns `None` if
+    /// there are no values.
     fn over(groups: &[HeatmapDots]) -> Option<Self> {
         let values = || groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value);
         let min = i128::from(values().min()?);
@@ -92,7 +93,8 @@ fn slots(group: &HeatmapDots, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::
         let row = rows.of(dot.value);
         slot.counts[row] = slot.counts[row].saturating_add(1);
         let best = &mut slot.best[row];
-        // Dots are sorted by key and the first one wins a tie, so the exemplar does not depend on how the data is stored.
+        // The profile or span with the largest value becomes the cell's exemplar. The input is sorted and the first one wins a tie, so the
+        // choice does not depend on how the data is stored.
         if best.is_none_or(|best| dot.value > best.value) {
             *best = Some(dot);
         }
@@ -116,7 +118,7 @@ fn right_edge(dot: &HeatmapDot, query: &HeatmapQuery) -> TimestampMs {
     let start_ms = i128::from(query.selection.range.start().0);
     let step = i128::from(query.step_ms.max(1));
     let after_start = i128::from(dot.key.time.to_ms().0) - start_ms;
-    // Round up, because `(t - step, t]` belongs to `t`.
+    // Round up to the end of the time slot, because the slot with the timestamp `t` covers `(t - step, t]`.
     let slot = if after_start <= 0 { 0 } else { (after_start - 1) / step + 1 };
     TimestampMs(i64::try_from(start_ms + slot * i128::from(query.step_ms)).unwrap_or(i64::MAX))
 }

@@ -65,11 +65,11 @@ impl HourlySums {
         if self.overlap(start, end) { hour_of(step_ms.saturating_add(HOUR_MS - 1)) } else { step_ms }
     }
 
-    /// Aligns the range and step of a time series to whole hours if the range has hourly sums. Returns the milliseconds that the caller
-    /// must add to the time of each point.
+    /// Aligns the range and step of a time series to whole hours, if part of the range is stored as one sum per hour. Returns the
+    /// milliseconds that the caller must add to the time of each point: 1 if it aligned the range, and otherwise 0.
     ///
-    /// The point at 11:00 normally covers `(10:00, 11:00]`, but the sum of the next hour can have the timestamp 11:00. So the points are
-    /// read 1 ms early, and the result is then 1.
+    /// The point at 11:00 normally covers `(10:00, 11:00]`. But the sum of the hour from 11:00 to 12:00 can have the timestamp 11:00, and
+    /// would fall into that point. So the range is made to start 1 ms early.
     pub(crate) fn align(&self, range: &mut TimeRange, step_ms: &mut i64) -> i64 {
         let start = range.start().0;
         let end = range.end().0;
@@ -88,9 +88,11 @@ impl HourlySums {
         }
     }
 
-    /// Shortens the two time ranges of a comparison, each given as start and end, so that they do not share an hourly sum. If one ends and
-    /// the other begins within an hour that is stored as one sum, both lose that hour. Otherwise the sum would be compared with itself.
-    /// Fails if nothing is left of a range.
+    /// Shortens the two time ranges of a comparison so that they do not both include an hour that is stored as one sum. That sum would
+    /// otherwise be compared with itself.
+    ///
+    /// For example, if one range ends and the other begins at 10:30, both lose the hour from 10:00 to 11:00. Fails if nothing is left of a
+    /// range.
     pub(crate) fn separate(&self, mut sides: [(&mut i64, &mut i64); 2]) -> Result<(), StatusError> {
         sides.sort();
         let [(first_start, first_end), (second_start, second_end)] = sides;
@@ -100,7 +102,7 @@ impl HourlySums {
         let is_left = first.0 < second.0 && first.1 < second.1;
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {
             return Err(StatusError::invalid_argument(format!(
-                "the two time ranges cannot be told apart, because both include the hour from {}, which is stored as one sum of all its profiles: compare different whole hours",
+                "cannot compare the two time ranges: both include the hour that starts at {}, which is stored as one sum of all its profiles; compare different whole hours",
                 format_time(second.0)
             )));
         }

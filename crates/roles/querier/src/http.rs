@@ -82,7 +82,7 @@ impl Querier {
 
 impl Routes {
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, StatusError> {
-        // These routes predate UTF-8 label names, so their clients may not support them.
+        // Pass `false` to hide UTF-8 label names. These HTTP routes are older than such names, so their clients may not support them.
         Ok(Caller::new(self.tenancy.tenants(headers)?.as_slice(), false))
     }
 }
@@ -219,7 +219,8 @@ async fn render(
         average: params.get("aggregation") == "avg",
         ..SeriesInput::default()
     };
-    // The timeline is the sum of its groups. Averages do not add up, so they need a separate query without groups.
+    // The overall timeline is normally computed by adding the timelines of the `groupBy` groups. Averages cannot be added, so they need a
+    // separate query without grouping.
     let ungrouped = async {
         if !series.average || series.group_by.is_empty() {
             return Ok(None);

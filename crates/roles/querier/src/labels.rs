@@ -16,7 +16,8 @@ pub(crate) fn names_for_client(names: BTreeSet<String>, utf8: bool) -> Vec<Strin
     names.into_iter().filter(|name| utf8 || is_legacy_name(name)).collect()
 }
 
-/// Removes the labels whose names the client does not support. Sets that become equal are merged, and empty ones are dropped.
+/// Removes labels with UTF-8 names from each label set, unless `utf8` says that the client supports them. Label sets that become equal are
+/// merged, and empty ones are dropped.
 pub(crate) fn sets_for_client(sets: BTreeSet<Labels>, utf8: bool) -> BTreeSet<Labels> {
     if utf8 || sets.iter().flatten().all(|label| is_legacy_name(&label.name)) {
         return sets;

@@ -12,7 +12,8 @@ pub(crate) struct QueryLimits {
     pub(crate) lookback: Duration,
     /// How long profiles are kept.
     pub(crate) retention: Duration,
-    /// The age at which single profiles become due for replacement by hourly sums. Only the blocks show whether that has happened yet.
+    /// The age at which the compactor may replace single profiles with one sum per hour. It can do so later, so only the blocks show which
+    /// profiles have been replaced.
     pub(crate) hourly_after: Duration,
     /// The maximum length of the time range.
     pub(crate) length: Duration,
@@ -48,8 +49,8 @@ impl QueryLimits {
     pub(crate) fn from_limits(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that.
         let lookback = least(limits.max_query_lookback, limits.total_retention());
-        // If the maximum length covers the whole look-back period, it could only reject ranges that end in the future. Those cost nothing
-        // extra, so the limit is disabled.
+        // Disable the limit on the length of the range if it is at least as long as the look-back period. It could then reject only ranges
+        // that extend into the future, and the future has no data to read.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,
@@ -76,7 +77,7 @@ impl QueryLimits {
         MaxNodes::check(asked, self.nodes_default, self.nodes_max)
     }
 
-    /// Combines two sets of limits into the stricter of each.
+    /// Combines two sets of limits. For each limit, the stricter of the two values is used.
     pub(crate) fn stricter(self, other: Self) -> Self {
         Self {
             lookback: least(self.lookback, other.lookback),

@@ -1,13 +1,16 @@
-//! Chooses the ingesters that may hold rows of a tenant (docs/design/tenants.md#which-ingesters-a-query-asks). It also selects the
-//! watermarks to send to each: the last segments of its logs whose rows the query reads from blocks.
+//! Chooses the ingesters that may hold rows of a tenant (docs/design/tenants.md#which-ingesters-a-query-asks), and builds the request for
+//! each.
+//!
+//! A request carries the watermarks of the ingester's write-ahead logs. A watermark is the last log segment whose rows the query reads from
+//! blocks.
 
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_catalog::CatalogState;
 
-/// The ingesters that have an open mark in one version of a tenant's catalog. An open mark announces that an ingester may hold rows of the
-/// tenant that are not in blocks yet, so queries can skip the ingesters without one.
+/// The ingesters that may hold rows of a tenant that are not in blocks yet, according to the tenant's catalog. An ingester announces such
+/// rows with a catalog entry, called a mark. Queries can skip the ingesters that have no open mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MarkedIngesters {
     /// The catalog does not say which ingesters hold rows of the tenant, so all must be queried.
@@ -22,8 +25,10 @@ impl MarkedIngesters {
         state.ingesters_with_unflushed_rows().map_or(Self::Unknown, owned)
     }
 
-    /// Returns a test of whether a query must be sent to the ingester of a given name. `marking` lists the `members` that announce their
-    /// tenants with marks. All other members are always queried.
+    /// Returns a function that takes an ingester's name and says whether the query must be sent to it.
+    ///
+    /// `marking` lists the ingesters that register in a tenant's catalog before they accept its rows. They are skipped if the catalog does
+    /// not name them. All other `members` are always queried.
     pub(crate) fn ingester_filter<'a>(
         &'a self,
         members: &BTreeSet<&str>,
@@ -39,8 +44,8 @@ impl MarkedIngesters {
     }
 }
 
-/// Returns a copy of the request for the named ingester. Of the watermarks (the last segment of each log that is in blocks), it keeps only
-/// those of that ingester's logs.
+/// Returns a copy of the request that has only the watermarks of the named ingester's write-ahead logs. A watermark is the last log segment
+/// that is stored in blocks.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
     let IngesterQuery { tenant, catalog_version, watermarks, query } = request;
     let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));

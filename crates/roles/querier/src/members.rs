@@ -14,8 +14,8 @@ use crate::merge::{gather, merge};
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
     pub(crate) members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
-    /// The ingesters that record a mark in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog
-    /// has no mark for it.
+    /// The ingesters that register in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog does
+    /// not name it.
     pub(crate) marking: BTreeSet<String>,
     /// If true, an unreachable ingester is reported in the answer instead of failing the query.
     pub(crate) partial: bool,
@@ -41,12 +41,14 @@ impl AllIngesters {
             return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
-        // The query limits the total size of the complete call trees that may be sent. Give each ingester an equal part of that limit.
+        // The query sets one size limit for all the complete call trees that ingesters send back. Divide that limit equally among the
+        // ingesters.
         shared.query.limit_complete_tree_bytes(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
-            // Each ingester needs the watermarks (the last segments that are in blocks) of its own logs only. If there is just one
-            // ingester, send all watermarks. On a single server, its name may differ from the name in its logs.
+            // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own
+            // logs only. But if there is just one ingester, send it all of them, because a single server can have logs under an earlier
+            // name.
             let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
             let request = own.as_ref().unwrap_or(request);
             let answer = match &self.failover {

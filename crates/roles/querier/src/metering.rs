@@ -9,7 +9,7 @@ use flamelake_model::selector::MatchOp;
 use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
 
-/// The names of the queries that the server starts itself.
+/// The names of the query methods that the server calls itself. They do not count towards a tenant's usage.
 const OWN_METHODS: [&str; 2] = ["Findings", "RecordingRule"];
 
 tokio::task_local! {

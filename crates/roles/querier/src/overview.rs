@@ -23,7 +23,7 @@ use crate::Querier;
 use crate::selection::{join_first_names, missing_data_notes};
 use crate::service::Caller;
 
-/// The maximum number of kinds of measurement, such as CPU or memory, in an overview, and the number that are read concurrently.
+/// The maximum number of kinds of measurement, such as CPU or memory, in an overview. `KINDS_AT_ONCE` of them are read concurrently.
 const KINDS_MAX: usize = 9;
 const KINDS_AT_ONCE: usize = 3;
 /// The maximum number of rows in the lists of endpoints, pods and functions.
@@ -90,8 +90,8 @@ impl Querier {
         };
         let mut leads = Vec::<Lead>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
-            // A function that runs more often usually uses more CPU and more memory. Report its increase only once, and not at all if a
-            // stored finding already reports it as a regression.
+            // Avoid duplicate reports about one function. A function that is called more often usually shows an increase in both CPU and
+            // memory, so report only the first. Report neither if the function is already listed as a regression.
             let is_reported = |lead: &Lead| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
@@ -135,7 +135,8 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<No
     Some(Note::new("kinds_left_out", text))
 }
 
-/// Reads the part of the overview for one kind of measurement: its series, its deviations, and its costs by endpoint and pod.
+/// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
+/// and its costs by endpoint and pod.
 async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
     let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS));
     let measured = source.measure_without_idle_threads(pod_label).await?;
@@ -177,8 +178,9 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     Ok(Section { overview, change, endpoints, pods, notes, measured })
 }
 
-/// Returns the typical value of a series, against which deviations are judged, and the profiles from which that value was computed. These
-/// are the profiles of the same range one day earlier, or else those of the first third of the range.
+/// Returns the typical value of a time series, which serves as the reference for finding unusual periods. Also returns the profiles from
+/// which it was computed. These are the profiles of the same range one day earlier if possible, and otherwise those of the first third of
+/// the range.
 async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],

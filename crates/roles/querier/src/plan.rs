@@ -1,5 +1,7 @@
-//! Plans a query at one version of a tenant's catalog. The plan lists the blocks that may hold matching rows. It also has the watermarks,
-//! which are the last segment of each write-ahead log that is in blocks. Ingesters answer only for the rows after them.
+//! Plans a query at one version of a tenant's catalog. The plan lists the blocks that may hold matching rows.
+//!
+//! For each write-ahead log, the plan also has the last segment that is stored in blocks, called the watermark. Ingesters answer only for
+//! the rows after that segment.
 
 mod summarised;
 
@@ -19,7 +21,8 @@ use crate::marked::MarkedIngesters;
 /// The querier's view of the catalog. It is a trait so that tests can control the versions.
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
-    /// Returns the tenant's newest state, as confirmed after this call began. A tenant without any data has the empty state.
+    /// Returns the newest state of the tenant's catalog. It includes every change that was committed before this call began. A tenant
+    /// without any data has an empty catalog.
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError>;
 
     /// Like [`load`](Self::load), but cheaper, because it does not check whether the catalog's objects have disappeared from the bucket.
@@ -30,8 +33,8 @@ pub(crate) trait Catalog: Send + Sync {
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 
-    /// Returns the partitions of a block whose catalog entry has only a summary, or `None` if they cannot be read. In that case, the block
-    /// is left to a store-gateway, which reports any damage.
+    /// Reads the list of a block's partitions, each of which holds data of one service. This is needed if the catalog has only a summary of
+    /// the block. Returns `None` if the list cannot be read. A store-gateway then reads the block and reports any damage.
     async fn partition_list(&self, _tenant: &TenantId, _block: Ulid) -> Option<PartitionList> {
         None
     }
@@ -65,22 +68,22 @@ pub(crate) struct Plan {
     pub(crate) marked: MarkedIngesters,
     /// The request for the store-gateways, or `None` if no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
-    /// A separate request for blocks in which old profiles are stored as hourly sums, which may have dropped a label that the selector
-    /// uses. It selects only the series that still have those labels.
+    /// A separate request for the blocks in which old profiles are stored as one sum per hour. Such sums may have lost a label that the
+    /// selector uses. This request therefore selects only the series that still have these labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
     pub(crate) catalog_answer: Option<PartialAnswer>,
     /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because memory keeps their number
     /// small.
     rows: u64,
-    /// The planned blocks whose catalog entries have only a summary instead of a list of partitions (the data of each service). `rows`
-    /// includes them only after [`complete`](Self::complete).
+    /// The planned blocks for which the catalog has only a summary, without details per service. The estimate `rows` includes these blocks
+    /// only after [`complete`](Self::complete) has run.
     summarised: Vec<Arc<BlockMeta>>,
 }
 
 impl Plan {
-    /// Plans a query at one catalog version. If `exclude_missing` is true, a live block with a missing file is treated as damaged rather
-    /// than moved.
+    /// Plans a query at one catalog version. A missing block file normally makes the querier plan again, because the block may have been
+    /// merged. If `exclude_missing` is true, the block is treated as damaged and left out instead.
     pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, exclude_missing: bool) -> Self {
         let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
@@ -88,7 +91,8 @@ impl Plan {
         let mut blocks = Vec::new();
         let mut catalog_answer = None;
         let mut narrowed = None;
-        // The catalog has the first and last time of each block, so this query needs no store-gateway.
+        // This query asks only for the times of the first and the last profile. The catalog has these times for each block, so no
+        // store-gateway is needed.
         if matches!(query, PartialQuery::TimeSpan(_)) {
             // A block that has only empty profiles lists no type, and does not count as data.
             let with_data = may_match.filter(|(_, block)| match &block.summary {
@@ -163,7 +167,7 @@ impl Plan {
     }
 }
 
-/// Restricts a query to the series that have the labels of these matchers.
+/// Restricts a query to the series that have a non-empty value for every label that `matchers` mention.
 fn require_labels(query: &PartialQuery, matchers: &[&Matcher]) -> PartialQuery {
     let present = matchers.iter().filter_map(|matcher| Matcher::new(matcher.name(), MatchOp::NotEqual, "").ok());
     let mut query = query.clone();
@@ -172,7 +176,8 @@ fn require_labels(query: &PartialQuery, matchers: &[&Matcher]) -> PartialQuery {
     query
 }
 
-/// Which rows a query reads, and which therefore count towards `max_query_samples`.
+/// Whether a query reads samples, only the totals of profiles, or neither. This decides which rows count towards the limit
+/// `max_query_samples`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Work {
     Nothing,
@@ -249,7 +254,8 @@ impl<'a> BlockFilter<'a> {
         }
     }
 
-    /// Whether a partition can have matching rows.
+    /// Whether a partition (one service's data in a block) with this service, these profile types and this time range can have matching
+    /// rows.
     fn selects(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64) -> bool {
         self.overlaps(min_ns, max_ns)
             && self.has_type(types)
@@ -269,8 +275,8 @@ impl<'a> BlockFilter<'a> {
         rows.sum::<f64>().round() as u64
     }
 
-    /// Estimates how many of a partition's `rows` the query reads, in proportion to the partition's time within the range. This way,
-    /// merging blocks does not change which queries are refused.
+    /// Estimates how many `rows` of one service's data in a block the query reads. For example, if a quarter of the data's time range is
+    /// within the query's range, it counts a quarter of the rows. The estimate thus stays about the same when blocks are merged.
     fn rows_in(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64, rows: u64) -> f64 {
         if !self.selects(service, types, min_ns, max_ns) {
             return 0.0;

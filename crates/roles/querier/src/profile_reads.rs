@@ -1,4 +1,5 @@
-//! Runs queries for the watch, the background task that looks for findings such as regressions. Its queries give way to those of clients.
+//! Runs the queries of the background task that looks for findings, such as regressions and leaks. These queries have a lower priority than
+//! those of clients.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::service::{AnswerWithExclusions, Caller, ResultPayload};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
-/// A background query stops waiting after this many pauses, so that releases are still checked on a querier that is never idle.
+/// A background query waits for the querier to become idle, but for at most this many pauses. Otherwise a busy querier would never check
+/// new releases of services for regressions.
 const YIELD_PAUSES_MAX: u32 = 10;
 
 impl ResultPayload for PartialResult {

@@ -17,7 +17,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::limits::QueryLimits;
 
-/// The response header that holds the sentence of a [`RangeCut`].
+/// The response header that tells the client that the time range of its query was shortened. See [`RangeCut`].
 const RANGE_CUT_HEADER: HeaderName = HeaderName::from_static("x-flamelake-range-cut");
 
 tokio::task_local! {
@@ -30,7 +30,7 @@ tokio::task_local! {
 pub(crate) struct RangeCut {
     now: TimestampMs,
     end: i64,
-    /// The maximum age of readable data, which has moved the start of the range.
+    /// The maximum age of data that may be read. The start of the query's range was moved forward to this age.
     lookback: Duration,
     /// The configuration key of the retention, if the retention rather than `max_query_lookback` sets `lookback`.
     retention_key: Option<&'static str>,
@@ -46,8 +46,11 @@ pub(crate) fn format_time(ms: i64) -> String {
 }
 
 impl RangeCut {
-    /// Checks whether the limits shorten a range, and records that for the current request. Returns `None` if the loss is negligible. For
-    /// example, a client's "last 30 days" begin slightly before the server's, and charts start at a whole step.
+    /// Checks whether the look-back limit or the retention shortens a query's range. If so, it records a notice for the response to the
+    /// current request.
+    ///
+    /// Returns `None` if only a negligible part of the range is lost. For example, a query for the last 30 days with a retention of 30 days
+    /// starts slightly too early, which is not worth a notice.
     pub(crate) fn check(start: i64, end: i64, now: TimestampMs, limits: &QueryLimits) -> Option<Self> {
         let length = end.min(now.0).saturating_sub(start);
         let negligible = (length / 200).max((length / 20).min(60_000)).max(0);
@@ -86,7 +89,8 @@ pub(crate) fn record_sums_notice(text: Option<&str>) {
     });
 }
 
-/// Joins the sentence that says how the range was shortened with the sentences about hourly sums.
+/// Builds one notice for the user from two optional ones: that the query's range was shortened, and that part of it is stored as hourly
+/// sums.
 pub(crate) fn join(cut: Option<RangeCut>, sums: Option<String>) -> Option<String> {
     cut.map(|cut| cut.to_string()).into_iter().chain(sums).reduce(|cut, sums| format!("{cut} {sums}"))
 }

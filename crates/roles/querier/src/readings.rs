@@ -29,7 +29,8 @@ const VALUE_BYTES: usize = 40;
 /// A request for a report, before validation.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadingsInput {
-    /// The selection, groups, step and filters. The profile type can also be a short name such as `cpu`, or empty.
+    /// The query: its selector, time range, grouping labels, time between points and filters. Its profile type can also be a short name
+    /// such as `cpu`, or empty.
     pub(crate) query: FunctionSeriesInput,
     /// Whether the request sets the time between points. If false, the step of `query` is ignored, and one is chosen from the length of the
     /// range.
@@ -52,8 +53,8 @@ impl ReadingsInput {
         self.has(Part::Series) || self.has(Part::Sums) || self.has(Part::FunctionSeries)
     }
 
-    /// Returns the function whose callers, callees and lines the report lists. A request for callees may name no function, and then gets
-    /// the whole call tree.
+    /// Returns the function whose callers, callees or source lines the request asks for. Returns `None` if it asks for none of these. A
+    /// request for callees alone may omit the function, and then gets the whole call tree.
     fn focus(&self) -> Result<Option<String>, StatusError> {
         let needs_one = self.has(Part::Callers) || self.has(Part::Lines);
         match &self.query.functions {
@@ -61,7 +62,7 @@ impl ReadingsInput {
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
-                "lines, callers and callees can be listed for only one function: give function= once",
+                "lines, callers and callees can be listed for only one function: give function= once in the request",
             )),
         }
     }
@@ -130,8 +131,8 @@ impl Querier {
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = Report::new(ids, unit, range, totals.total());
-        // A profile type whose profiles have no samples does not appear in lists of types. So a type counts as missing only if no pushes of
-        // it were found either.
+        // `is_stored` comes from the list of profile types, which omits types whose profiles are all empty. So report the type as missing
+        // only if no pushed profiles of it were found either.
         if !is_stored && report.total.profiles == 0 {
             report.profile_types.clear();
         }

@@ -19,8 +19,8 @@ pub(crate) fn diff(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Resul
 /// The consumer of a merged profile, which determines its metadata and how unnamed locations are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProfileConsumer {
-    /// Clients of `SelectMergeProfile`. As they expect, the profile's time is the end of the range, and its period is a constant per
-    /// profile name. Locations without a function have no line.
+    /// Clients of the API method `SelectMergeProfile`. They expect the profile's timestamp to be the end of the range, and its sampling
+    /// period to depend only on the name of the profile type. Locations without a function get no line entry.
     Program,
     /// Tools that open pprof files, such as `go tool pprof`.
     File,
@@ -55,7 +55,7 @@ pub(crate) fn encode_profile(
     builder.encode(Some(&reader.meta(kind, end, builder.merged_timing())))
 }
 
-/// Like [`encode_profile`], for a merged profile that is not truncated.
+/// Like [`encode_profile`], but for a merged profile that is already encoded and needs no truncation. It adds the metadata to `bytes`.
 pub(crate) fn encode_whole_profile(
     mut bytes: Vec<u8>,
     kind: &ProfileType,

@@ -49,10 +49,10 @@ macro_rules! method {
 impl Querier {
     /// Returns the methods of the public query service.
     ///
-    /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_rules` is true if the server also offers
-    /// recording rules.
-    pub fn rpc_routes(&self, async_queries: Option<Arc<dyn StacktraceMerger>>, has_rules: bool) -> RpcRouter {
-        let router = about::rpc(has_rules);
+    /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true if the server
+    /// also offers recording rules.
+    pub fn rpc_routes(&self, async_queries: Option<Arc<dyn StacktraceMerger>>, has_recording_rules: bool) -> RpcRouter {
+        let router = about::rpc(has_recording_rules);
         let router = method!(router, self, "ProfileTypes", profile_types);
         let router = method!(router, self, "LabelNames", label_names);
         let router = method!(router, self, "LabelValues", label_values);
@@ -287,7 +287,8 @@ async fn profile_stats(
     Ok(querier.time_span(caller).await?.map(stats).unwrap_or_default())
 }
 
-/// Always returns an empty response. Clients expect that from a server with a single storage tier, as there are no tiers to compare.
+/// Always returns an empty response. The method `AnalyzeQuery` compares storage tiers, and clients expect an empty response from a server
+/// that has only one.
 async fn analyze_query(
     _querier: &Querier,
     _caller: &Caller,
@@ -325,7 +326,7 @@ fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> Result<S
     // A newer client may send a filter that this server does not know. Ignoring it would give a wrong answer.
     if let Some(field) = selector.unknown_field {
         return Err(StatusError::unimplemented(format!(
-            "stack_trace_selector has the field {field:.100}, which this server does not know: the answer would be unfiltered"
+            "stack_trace_selector has the field {field:.100}, which this server does not support and so cannot filter by: remove the field, or upgrade the server"
         )));
     }
     let call_site = selector.call_site.into_iter().map(|location| location.name).collect();

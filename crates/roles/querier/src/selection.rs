@@ -1,9 +1,10 @@
-//! Reads weighted samples for reports, comparisons and recording rules. To turn samples into a rate or an average, each profile gets a
-//! weight: one that lasts 10 s of every minute counts six times. A selection is resolved once into *weight groups*, which are sets of
-//! profiles of one stored type with about the same weight. Each tree, table and series is then the weighted sum of one query per group.
+//! Reads weighted samples for reports, comparisons and recording rules.
 //!
-//! PromQL and the routes below `/api/v1/functions` need the stored sums of functions, without weights. They read those here too, with
-//! [`Querier::read_unweighted_series`].
+//! To compute a rate or an average, each profile gets a weight. For example, a profile that covers 10 seconds of every minute counts six
+//! times. The selected profiles are divided into *weight groups*, whose profiles have the same type and about the same weight. Each tree,
+//! table or series then takes one query per group, and the results are multiplied by the weights and added.
+//!
+//! PromQL and the routes below `/api/v1/functions` need plain sums without weights. They get them from [`Querier::read_unweighted_series`].
 
 mod types;
 
@@ -71,12 +72,14 @@ impl Querier {
     }
 }
 
-/// Returns the patterns of the runtime functions that get no self value in the profile type of `selection`.
+/// Returns patterns for the runtime functions that are skipped when looking for the innermost function of a stack. For example, goroutine
+/// profiles skip Go's runtime. The result depends on the profile type of `selection`.
 fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
     selection.profile_type.as_ref().map(|id| list_leaf_frames_to_skip(&id.to_string())).unwrap_or_default()
 }
 
-/// Profiles with about the same weight. A function's value is its sum in each weight group times the group's factor, added over all groups.
+/// A set of profiles that have about the same weight in a rate or average. To compute a function's cost, its sum in each such set is
+/// multiplied by the set's `factor`, and the products are added.
 #[derive(Clone, Debug)]
 struct WeightGroup {
     selection: Selection,
@@ -95,8 +98,9 @@ pub(crate) struct ResolvedSelection<'a> {
 }
 
 impl<'a> ResolvedSelection<'a> {
-    /// Reads when each process pushed profiles of the selected types. Returns the weight groups that follow from this, and the rate or
-    /// average of the selection. `selections` has one entry per stored profile type, and must not be empty.
+    /// Reads when each process pushed the selected profiles, and computes from that how much each profile counts. Returns the profiles
+    /// grouped by this weight, together with their total rate or average. `selections` has one entry per stored profile type, and must not
+    /// be empty.
     pub(crate) async fn resolve(
         querier: &'a Querier,
         caller: &'a Caller,
@@ -112,9 +116,10 @@ impl<'a> ResolvedSelection<'a> {
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
             let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
-            // The answer may have added up similar processes into pools. Read again with each process separate in two cases. The first is
-            // that processes with different weights must be selected individually. The second is that a state, such as memory in use, must
-            // be averaged per process.
+            // The answer may have added up similar processes instead of listing each one. If so, read again with separate processes in two
+            // cases:
+            // - Processes have different weights, so their samples must be selected individually.
+            // - The value is a gauge, such as memory in use, which must be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
             if input.may_pool
                 && readings.has_pooled_processes()
@@ -161,7 +166,7 @@ impl<'a> ResolvedSelection<'a> {
         self.groups.extend(other.groups);
     }
 
-    /// Applies `change` to the factor by which each group of equally weighted profiles is multiplied.
+    /// Replaces the weight of each group of profiles with the result of calling `change` on it.
     pub(crate) fn reweigh(&mut self, change: impl Fn(f64) -> f64) {
         self.groups.iter_mut().for_each(|group| group.factor = change(group.factor));
     }
@@ -268,11 +273,10 @@ impl<'a> ResolvedSelection<'a> {
         self.fold_series(FunctionSelector::Names(functions), group_by, steps, CostsByTimeStep::new(steps), add).await
     }
 
-    /// Reads the costs of the stacks that pass the filter, and of all stacks. Multiplying the rate or average of whole profiles by their
-    /// ratio gives that of the filtered stacks. If the caller already has the costs of the filtered stacks, it passes them as `known` to
-    /// save a query.
+    /// Reads the cost of the stacks that pass the filter, and the cost of all stacks. The caller uses their ratio to scale the rate or
+    /// average of whole profiles down to the filtered stacks. If it already has the first cost, it passes that as `known` to save a query.
     ///
-    /// The caller must keep the returned memory reservations for as long as it keeps the samples.
+    /// The caller must keep the returned memory reservations for as long as it keeps the result.
     pub(crate) async fn read_filtered_stacks(
         &self,
         known: Option<CostsByTimeStep>,
@@ -311,8 +315,8 @@ impl<'a> ResolvedSelection<'a> {
         Ok((table, charge))
     }
 
-    /// Reads only the `max_nodes` heaviest nodes of the call tree, which are those that a flame graph shows. `sum` is the unweighted sum of
-    /// all profiles. Returns `None` if the caller must read the whole tree instead.
+    /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain
+    /// total of the selected profiles, before weighting. Returns `None` if the caller must read the whole tree instead.
     pub(crate) async fn top_k(&self, max_nodes: Option<usize>, sum: i64) -> Result<Option<ScaledTree>, StatusError> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
@@ -331,7 +335,7 @@ impl<'a> ResolvedSelection<'a> {
         self.querier.top_k(self.caller, [side.collect()], max_nodes, draw).await
     }
 
-    /// Reads the complete, weighted call tree. The returned charge covers its memory.
+    /// Reads the complete call tree, with each profile multiplied by its weight. Also returns the reservation for the tree's memory.
     pub(crate) async fn tree(&self) -> Result<(WeightedTree, MemoryReservation), StatusError> {
         let mut tree = WeightedTree::default();
         let mut charge = MemoryReservation::empty();

@@ -242,8 +242,8 @@ impl Querier {
         }
     }
 
-    /// Step 1: runs `check` with the current time, the limits of the tenants, and the times for which they have only hourly sums instead of
-    /// single profiles. `start` is the start of the requested range.
+    /// Validates a request by calling `check`. The callback gets the current time, the tenants' limits, and the hours for which only hourly
+    /// sums are stored. `start` is the start of the requested range. This is step 1 in the module documentation.
     pub(crate) async fn check<T>(
         &self,
         caller: &Caller,
@@ -254,7 +254,8 @@ impl Querier {
         check(&Checker { limits: &self.limits(caller), now: self.now(), sums })
     }
 
-    /// Steps 2 to 4: plan, fan out, merge. Data that cannot be read and is left out of the answer is recorded in `caller`.
+    /// Plans a query, sends it to ingesters and store-gateways, and merges their answers. These are steps 2 to 4 in the module
+    /// documentation. Data that cannot be read is left out of the answer and recorded in `caller`.
     pub(crate) async fn execute<T: ResultPayload>(
         &self,
         caller: &Caller,
@@ -276,8 +277,8 @@ impl Querier {
         T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))
     }
 
-    /// Records a notice for the response if the query covered times that have only hourly sums. Call it after the query has run, because
-    /// the cached catalogs are then at least as new as its plan.
+    /// Records a notice for the user if part of the query's range is stored as one sum per hour instead of single profiles. Call it after
+    /// the query has run. It reads the cached catalogs, which the query has then brought up to date.
     fn report_sums(&self, caller: &Caller, query: &PartialQuery) {
         let group_by = match query {
             PartialQuery::TimeSpan(_) => return,

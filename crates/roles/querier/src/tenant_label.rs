@@ -22,7 +22,8 @@ pub(crate) struct TenantQuery<'a> {
     pub(crate) tenant: &'a TenantId,
     pub(crate) query: Cow<'a, PartialQuery>,
     asked: &'a PartialQuery,
-    /// Whether the request has further tenants. Only then do lists of labels include `__tenant_id__` without being asked for it.
+    /// Whether the request is for more than one tenant. If so, results that list labels include `__tenant_id__` even if the request does
+    /// not ask for it.
     has_neighbours: bool,
 }
 
@@ -44,8 +45,8 @@ impl<'a> TenantQuery<'a> {
                 .map(|(process, own)| (process ^ tenant_fingerprint_part(tenant.as_str()), own))
                 .collect();
         }
-        // Ingesters and store-gateways do not have the tenant label. Query the service name instead: every series has one, so the answer
-        // shows whether any series of this tenant matches.
+        // Ingesters and store-gateways do not store the label `__tenant_id__`, so ask them for the service name instead. Every series has a
+        // service name, so the answer shows whether this tenant has any matching series.
         let service = || flamelake_model::label_name::SERVICE_NAME.to_owned();
         match &*query {
             PartialQuery::LabelValues { selection, name } if name == TENANT_ID => {

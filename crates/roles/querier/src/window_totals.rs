@@ -32,8 +32,8 @@ impl WindowTotalsReader for Querier {
     }
 }
 
-/// These methods query a time series whose single step is the whole window. The result has two points: the one at the start covers the
-/// previous window, so only the one at the end is used.
+/// These methods compute the value of a recording rule in one time window. They query a time series whose step is the length of the window,
+/// which returns two points. The first belongs to the previous window, so only the second is used.
 impl Querier {
     async fn totals(&self, caller: &Caller, query: &WindowQuery) -> Result<Vec<GroupTotal>, StatusError> {
         let input = SeriesInput {

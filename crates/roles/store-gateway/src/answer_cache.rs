@@ -1,9 +1,11 @@
-//! Caches the part of an answer that comes from blocks that are entirely within the query's range. When a dashboard refreshes, its range
-//! moves but still contains most of these blocks, so only the blocks at both ends are read again. It also caches the summed samples of a
-//! service over several compacted days, from which other queries can be answered.
+//! Caches the part of a query's answer that comes from blocks entirely within the query's range. When a dashboard refreshes, its range
+//! moves but still contains most of these blocks. Only the blocks at both ends must then be read again.
 //!
-//! No entry can become outdated. A block never changes, a delete replaces it with a new block, and each key includes the version of the
-//! uploaded symbols.
+//! This module also caches a service's samples over several days, summed by stack. Different kinds of query can be answered from such a
+//! sum.
+//!
+//! No entry can become outdated. A block never changes, because a delete request replaces it with a new block. Each cache key also includes
+//! the version of the uploaded symbols.
 
 use std::any::Any;
 use std::sync::{Arc, Weak};
@@ -22,14 +24,15 @@ use parking_lot::Mutex;
 
 use crate::error::StoreGatewayError;
 
-/// One cached answer may take `1 / ANSWER_SHARE` of the result cache. The samples of one service, summed by stack over several blocks, may
-/// take `1 / SUM_SHARE`.
+/// One cached answer may use at most `1 / ANSWER_SHARE` of the result cache. One cached sum of a service's samples may use at most `1 /
+/// SUM_SHARE` of it.
 const ANSWER_SHARE: u64 = 8;
 const SUM_SHARE: u64 = 2;
-/// While a service's samples are being summed by stack, the sum may use this many times its size limit. The lookup tables for building it
-/// take as much memory as the sum itself.
+/// Building the cached sum of a service's samples may use this many times the memory that the finished sum is allowed. The temporary lookup
+/// tables take as much memory as the sum itself.
 const BUILDING_FACTOR: usize = 2;
-/// Minimum number of blocks for which merging and caching their trees pays off. Blocks share most of their call paths.
+/// The minimum number of blocks whose call trees are worth merging into one cached tree. Blocks share most of their call paths, so the
+/// merged tree is much smaller than the separate ones together.
 const TREES_MIN: usize = 4;
 /// A block of at least this compaction level is *lasting*. Blocks of lower levels are soon merged, which makes their cached answers
 /// useless.
@@ -44,7 +47,8 @@ struct BlockOutline {
     native: Vec<NativeService>,
 }
 
-/// A service with native addresses, which get function names when symbols are uploaded.
+/// A service whose stacks contain addresses in native code. These addresses get function names once the symbols of the binaries in
+/// `build_ids` are uploaded.
 struct NativeService {
     name: String,
     build_ids: Vec<Arc<str>>,
@@ -80,8 +84,8 @@ struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the trees, so that they no longer refer to the query's `TopKRequest`. That can point to all call paths that a querier in this
-        // process has cached, and would keep them in memory.
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `TopKRequest`. That request can refer to
+        // all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
@@ -118,19 +122,20 @@ pub(crate) struct Subquery {
     /// The ids of the blocks, in ascending order.
     blocks: Vec<Ulid>,
     is_lasting: bool,
-    /// Identifies the blocks, together with the version of the symbols that give their addresses function names.
+    /// The part of the cache key that identifies the input data: the blocks, and the version of the uploaded symbols used for their native
+    /// addresses.
     sources: CacheKey,
     /// The cache key of the subquery's answer.
     key: CacheKey,
     /// The part of the query's range in which the blocks have profiles.
     range: TimeRange,
-    /// For a function series with a single step, the timestamp of that step.
+    /// If the query asks for per-function time series that have only one point, the timestamp of that point.
     timestamp: Option<TimestampMs>,
 }
 
 impl Subquery {
-    /// Builds the query restricted to the blocks in `outlines`, or returns `None` if its answer is not worth caching. Either all of the
-    /// blocks or none of them must have reached the compaction level `LASTING_LEVEL`.
+    /// Builds the part of `query` that covers the blocks in `outlines`. Returns `None` if its answer is not worth caching. The caller must
+    /// not mix blocks below the compaction level `LASTING_LEVEL` with blocks at or above it.
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
@@ -140,8 +145,8 @@ impl Subquery {
         let is_lasting = outlines[0].is_lasting;
         let is_worth = match query {
             PartialQuery::Tree { .. } => is_lasting,
-            // With few blocks, it is just as fast to build a flame graph from each block's own call tree. The exception is a query for all
-            // nodes, which a comparison sends for each slice of time.
+            // Caching a merged call tree does not pay off for few blocks, because a flame graph is built just as fast from their separate
+            // trees. It does pay off if the query needs all nodes, as a comparison does for each time slice.
             PartialQuery::TreeSet { demand, .. } => {
                 is_lasting && (outlines.len() >= TREES_MIN || demand.requests_all_nodes())
             }
@@ -187,8 +192,8 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
     ids.into_iter().cloned().collect()
 }
 
-/// Normalises a query to the profiles in `range`, so that queries with the same answer for those profiles get the same cache key. Returns
-/// `None` for queries whose answers are not cached.
+/// Rewrites a query into the form that is used as its cache key. `range` is the time in which the cached blocks have profiles. Queries that
+/// get the same answer from these profiles are rewritten to the same form. Returns `None` if the answer is not cached.
 fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
         PartialQuery::TreeSet { selection, demand, .. } => {
@@ -198,14 +203,15 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
         PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
         PartialQuery::Coverage(query) => query.selection.range = range,
         PartialQuery::FunctionSeries(query) => {
-            // The time grid affects the answer only through its step and its offset (phase), so the key leaves out the rest.
+            // The timestamps of the points depend only on the step, and on the start of the range modulo the step. Keep only these two in
+            // the cache key, so that a moving range still finds the entry.
             if find_only_point(query).is_some() {
                 query.step_ms = 0;
             }
             let FunctionSeriesQuery { selection, filter, step_ms, .. } = query;
             let phase_ms = selection.range.start().0.rem_euclid(1.max(*step_ms));
-            // Do not cache if the blocks begin exactly on a step boundary. The first step of a query includes the instant at its start, but
-            // later steps do not.
+            // Do not cache the answer if the first profile is exactly on the boundary between two points of the series. Which point it
+            // belongs to then depends on where the query's range starts, and the cache key omits that.
             if *step_ms > 0 && range.start().0.rem_euclid(*step_ms) == phase_ms {
                 return None;
             }
@@ -244,8 +250,8 @@ pub(crate) async fn choose_subqueries(
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
-    // A comparison divides a day into slices of whole minutes, and the next comparison queries the same slices. So a range of whole minutes
-    // is worth caching even if it covers no block entirely.
+    // Normally only blocks that are entirely within the range are cached. Make an exception for a range of whole minutes that contains no
+    // such block. Comparisons cut a day into such ranges, and the next comparison queries the same ones.
     let is_round = (from.0 % MINUTE_MS, to.0 % MINUTE_MS) == (0, MINUTE_MS - 1);
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);
@@ -258,8 +264,8 @@ pub(crate) async fn choose_subqueries(
     Ok(subqueries)
 }
 
-/// Removes the oldest and the newest blocks, if enough others remain. A moving time range covers these blocks only some of the time, and
-/// each change would alter the cache key for all the other blocks.
+/// Removes the oldest and the newest blocks from the set whose answer is cached, if enough blocks remain. As a dashboard's range moves,
+/// these blocks enter and leave it. Each such change would alter the cache key of the whole set.
 fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
     let Some(newest) = outlines.iter().map(|outline| outline.first).max() else { return };
     let Some(oldest) = outlines.iter().map(|outline| outline.last).min() else { return };
@@ -274,7 +280,8 @@ fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
 pub(crate) struct AnswerCache {
     answer_bytes_max: usize,
     sum_bytes_max: usize,
-    /// One lock for each cached sum of a service's samples that is being looked up or built, so that only one query builds it.
+    /// Locks by cache key, which ensure that only one query at a time builds the sum of a service's samples. Other queries wait and then
+    /// use the cached sum.
     building: Mutex<HashMap<CacheKey, Weak<tokio::sync::Mutex<()>>>>,
 }
 
@@ -305,15 +312,17 @@ impl AnswerCache {
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }
 
-    /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`, which can then be answered from that sum.
-    /// Returns `None` if such a sum is not possible or not worthwhile.
+    /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
+    /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
     pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSampleSumBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
         ServiceSampleSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
-    /// Returns the cached sum by stack of a service's samples, or else runs `build`. `build` also reports whether its sum has all rows. The
-    /// queries of a web page arrive together, so one query builds the sum while the others wait for it.
+    /// Returns a service's samples summed by stack, from the cache if possible. Otherwise it runs `build`, which returns the sum and
+    /// whether it includes all rows.
+    ///
+    /// A web page sends several queries at once. Only one of them builds the sum, and the others wait for it.
     pub(crate) async fn get_or_build_sum(
         &self,
         cache: &QueryCache,
@@ -334,8 +343,8 @@ impl AnswerCache {
         Ok(sum)
     }
 
-    /// Marks the service sum that can answer this subquery as recently used, if it is cached. Building it again would read every day's
-    /// block, so it should outlast the cheaper results, even while a dashboard needs only the cached answers.
+    /// If the cache has a sum of a service's samples that can answer `subquery`, marks that sum as recently used. This keeps it from being
+    /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
             cache.get::<ServiceSampleSum>(make_key(subquery.sources, builder.query()));

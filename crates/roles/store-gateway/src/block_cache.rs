@@ -1,4 +1,5 @@
-//! A cache of open blocks, bounded by memory. A block grows as its series and symbols are read, so its weight is updated after each use.
+//! A cache of open blocks with a memory limit. An open block uses more memory as its series and symbols are read, so its recorded size is
+//! updated after each use.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use moka::future::Cache;
 
 use crate::metrics::Metrics;
 
-/// Weights are in KiB, so that a 32-bit weight can describe a block of up to 4 TiB.
+/// The unit in which the cache records the size of a block. The size is a 32-bit number, so a unit of 1 KiB allows blocks of up to 4 TiB.
 const WEIGHT_BYTES: u64 = 1024;
 
 /// The decoded samples of one block may use at most `1 / SAMPLES_SHARE` of the cache.

@@ -1,9 +1,10 @@
 //! The store-gateway runs queries on committed blocks. The caller names the blocks, and gets an answer for exactly those or an error.
 //!
-//! Each block is either counted once, or excluded as damaged and listed in the statistics, or it fails the query. The cache of open blocks
-//! is bounded in bytes, and the number of concurrent block reads is limited.
+//! In a successful answer, each block is either counted once or listed as damaged in the statistics. The cache of open blocks has a size
+//! limit, and the number of concurrent block reads is limited.
 //!
-//! A restart loses only caches. This crate does not depend on catalogs, heads, the ring or the public API.
+//! A restart loses only caches. This crate does not depend on catalogs, the ingesters' in-memory rows, cluster membership or the public
+//! API.
 
 mod config;
 mod service;

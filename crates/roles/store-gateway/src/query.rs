@@ -26,8 +26,8 @@ use crate::shared::GatewayState;
 use crate::shares::split_by_work;
 use crate::total::{MergedAnswer, PartialAnswers};
 
-/// In frugal mode, in which a query trades speed for memory, about this many stacks of a block are summed at a time. A single service with
-/// more stacks is still read as a whole.
+/// A query that is short of memory reads a block in batches of about this many stacks. A service is never split, so one with more stacks
+/// makes a larger batch.
 const FRUGAL_STACKS_MAX: u64 = 200_000;
 
 /// The result of reading one block.
@@ -78,8 +78,8 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
-    /// If set, the samples of all blocks are summed by stack in this builder, so that later queries of the same service can reuse the sum.
-    /// Each block then returns an answer only for the rows that the sum cannot hold.
+    /// If set, the samples of all blocks are added to this builder, which sums them by stack for later queries of the same service. A block
+    /// then returns a separate answer only for the rows that could not be added.
     sum: Option<Arc<ServiceSampleSumBuilder>>,
 }
 
@@ -105,7 +105,8 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
         Some(answer) => answer,
         None => {
             let answer = Box::pin(read_subquery(read, subquery)).await?.finish().await?;
-            // Inserting the answer can evict any entry. The intermediate results should go before the sum does.
+            // Caching the answer can evict other entries. Mark the cached sum of the service's samples as recently used first, so that
+            // cheaper results are evicted before it.
             touch_sum();
             read.shared.answers.insert(&read.results, subquery, answer).await?
         }
@@ -167,8 +168,8 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
     }
 }
 
-/// Reads one block at a time and adds a few services at a time to the total, so it needs little more memory than the total. If a block is
-/// damaged, the services that were read before the damage are still counted.
+/// Reads the blocks one at a time, and a few services of each block at a time. This needs little more memory than the merged answer itself.
+/// If a block is damaged, the services that were already read from it remain in the answer.
 async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
     let mut total = MergedAnswer::new(query);
@@ -202,7 +203,8 @@ fn next_partition_batch(meta: &BlockMeta, first: usize) -> Range<usize> {
     first..first + meta.partitions.iter().skip(first).take_while(has_room).count()
 }
 
-/// Reserves memory for another block of a query that already has `reading` blocks in progress.
+/// Reserves the memory for reading one more block. `reading` is the number of blocks that the query is already reading. Returns `None` if
+/// the query must wait.
 fn reserve(shared: &GatewayState, reading: usize) -> Option<ReadReservation> {
     match reading {
         // The first block is always allowed, even above the budget, so that every query makes progress.
@@ -256,7 +258,7 @@ impl BlockRead {
                 shared.cache.evict(tenant, block).await;
                 // Log the warning once per block, not for every query that reads the block.
                 if shared.record_damage(tenant, block) {
-                    warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
+                    warn!(%tenant, %block, %reason, "a block is damaged, so query results do not include its profiles");
                 }
                 Ok(format!("block {name}: {reason}"))
             }
@@ -309,8 +311,8 @@ fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) ->
     selected.map(|partition| partition.part).collect()
 }
 
-/// Answers the query for the partitions (the data of one service each) whose summed samples are cached, without reading from the bucket. It
-/// removes those partitions from `unread`.
+/// Answers the query from cached sums of samples where possible, without reading from the bucket. `unread` lists partitions of the block,
+/// each of which holds data of one service. The partitions that were answered are removed from it.
 async fn answer_from_sums(
     read: &BlockRead,
     reader: &BlockReader,
@@ -332,11 +334,12 @@ async fn answer_from_sums(
     Ok(parts)
 }
 
-/// Widens the time range of a query that is not a time series, without changing its result. If the range includes the block's first
-/// profile, its start moves a day earlier. If it includes the last profile, its end moves a day later.
+/// Widens the time range of a query for one block, in a way that does not change the result. If the range includes the block's first
+/// profile, its start moves a day earlier. If it includes the last profile, its end moves a day later. Queries for time series are left
+/// unchanged.
 ///
-/// The range then no longer cuts through a day, so the precomputed sum of that day can be read instead of single profiles. This matters
-/// because most ranges end at the current time.
+/// A range that ends at the current time then covers the whole day. So the block's precomputed sum of that day can be read instead of
+/// single profiles.
 fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);

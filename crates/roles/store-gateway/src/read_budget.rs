@@ -1,5 +1,5 @@
-//! Limits concurrent block reads to what fits into free memory. The configured limit assumes that queries have all memory to themselves,
-//! but recent rows and uploads may be using most of it.
+//! Limits the number of concurrent block reads to what fits into free memory. `store-gateway.blocks-concurrent-max` is not enough for that,
+//! because an ingester's rows or uploads in the same process may use most of the memory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,7 +45,8 @@ impl ReadBudget {
         Self { memory, clock, reads: Arc::default(), measured: Mutex::default() }
     }
 
-    /// Reserves a read for a query that has none in progress. This always succeeds, so that queries cannot starve each other.
+    /// Reserves the memory for reading a block, for a query that is not reading any yet. This always succeeds, so that every query can make
+    /// progress.
     pub(crate) fn reserve(&self) -> ReadReservation {
         self.reads.fetch_add(1, Ordering::Relaxed);
         ReadReservation(Arc::clone(&self.reads))

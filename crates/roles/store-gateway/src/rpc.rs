@@ -63,8 +63,8 @@ pub struct RemoteStoreGateway {
 
 impl RemoteStoreGateway {
     /// Creates a client for the store-gateway at `host:port`. It does not connect yet.
-    pub fn new(address: &str, peers: PeerChannels) -> Self {
-        Self { address: address.to_owned(), peers }
+    pub fn new(address: &str, peer_channels: PeerChannels) -> Self {
+        Self { address: address.to_owned(), peers: peer_channels }
     }
 
     fn error(&self, status: &Status) -> StatusError {

@@ -30,8 +30,8 @@ const SMALL_CACHE_BYTES: u64 = 144 << 20;
 
 /// Returns how much of `store-gateway.cache-bytes-max` is for open blocks. The result cache gets the rest.
 ///
-/// Every query of a long range reads the index of each day's block, even if its samples are answered from the result cache. So open
-/// blocks get 5/9 of a small cache. Of the memory beyond that, they get 3/8, because cached results then save more work per byte.
+/// Open blocks get 5/9 of the first `SMALL_CACHE_BYTES`. Every query of a long range needs the index of each day's block, even if its
+/// result is cached. They get only 3/8 of any further memory, because cached results then save more work per byte.
 fn size_block_cache(cache_bytes: u64) -> u64 {
     let small_part = cache_bytes.min(SMALL_CACHE_BYTES);
     small_part / 9 * 5 + (cache_bytes - small_part) / 8 * 3

@@ -3,7 +3,8 @@
 /// The minimum amount of work, in samples, that justifies a separate task. It takes a few milliseconds.
 const SHARE_WORK_MIN: u64 = 512 * 1024;
 
-/// Splits the partitions into consecutive runs with about the same amount of `work`, roughly one per core.
+/// Splits the partition numbers in `parts` into consecutive groups, roughly one per CPU core. `work` estimates the cost of reading a
+/// partition, and all groups get about the same cost.
 pub(crate) fn split_by_work(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> Vec<&[u16]> {
     let all = parts.iter().copied().map(&work).fold(0, u64::saturating_add);
     let each = (all / cores.max(1) as u64).max(SHARE_WORK_MIN);
@@ -12,8 +13,8 @@ pub(crate) fn split_by_work(parts: &[u16], work: impl Fn(u16) -> u64, cores: usi
     let mut sum = 0_u64;
     for (at, part) in parts.iter().enumerate() {
         let more = work(*part);
-        // End the current run of partitions if it has enough work for one core, or if the next partition is large enough for a run of its
-        // own.
+        // End the current group of partitions if it has enough work for one core. Also end it if adding the next partition would exceed
+        // that amount by more than half.
         if at > start && (sum >= each || sum.saturating_add(more) > each.saturating_add(each / 2)) {
             shares.push(&parts[start..at]);
             start = at;

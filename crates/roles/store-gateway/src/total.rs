@@ -69,8 +69,8 @@ impl MergedAnswer {
         Ok(total)
     }
 
-    /// Returns the merged answer. It first reserves the 50% of extra memory that is needed to encode the answer as a profile or for another
-    /// process.
+    /// Returns the merged answer. Encoding it as a profile or for another process needs 50% more memory, so this function reserves that
+    /// memory first.
     pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
         self.charge.set(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()

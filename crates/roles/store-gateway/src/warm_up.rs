@@ -12,8 +12,8 @@ use crate::shared::GatewayState;
 
 /// The number of blocks loaded concurrently. It is low so that queries are not slowed down.
 const BLOCKS_CONCURRENT: usize = 2;
-/// The warm-up fills `1 / CACHE_SHARE` of `store-gateway.cache-bytes-max`. The rest of the cache of blocks is left for the symbols and
-/// samples that queries read.
+/// Preloading block indexes at startup may fill `1 / CACHE_SHARE` of `store-gateway.cache-bytes-max`. The remaining space is left for the
+/// symbols and samples that queries read.
 const CACHE_SHARE: u64 = 4;
 
 /// Loads indexes in the given order until they fill their share of the cache, and returns how many it loaded. Unreadable blocks are

@@ -49,14 +49,15 @@ pub struct BackupRequest<'a> {
     pub report: ProgressReporter<'a>,
 }
 
-/// The failures and erased tenants of a run. Tenants that were copied successfully are not listed.
+/// The result of a backup run: which tenants failed, and which were found to be erased. Tenants that were copied successfully are not
+/// listed.
 #[derive(Debug, Default)]
 pub struct BackupOutcomes {
     /// The tenants that could not be copied, or whose old snapshots could not be removed.
     pub failed: BTreeSet<TenantId>,
     /// The tenants that were erased in the storage, so that no further run is needed for them.
     pub erased: BTreeSet<TenantId>,
-    /// Whether a step failed that belongs to no single tenant, such as copying the directory or reading a write-ahead log.
+    /// Whether a step failed that belongs to no single tenant, such as copying the list of tenants and tokens or reading a write-ahead log.
     pub has_shared_fault: bool,
 }
 
@@ -84,7 +85,8 @@ impl<'a> BackupRequest<'a> {
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
         Box::pin(async move {
             self.check_source().await?;
-            // The destination is not marked as a backup yet. Later runs delete objects in it, so refuse it if it holds a server's data.
+            // The destination does not have the marker object of a backup yet. Before marking it, make sure that it holds no data of a
+            // server, because later backup runs delete objects in it.
             if self.backup.kind().await? == PlaceKind::Storage {
                 ensure!(
                     !self.backup.has_had_server().await? && self.backup.catalog.tenants().await?.is_empty(),
@@ -187,8 +189,8 @@ impl Run<'_> {
             match self.copy_directory(&directory).await {
                 Ok(part) => {
                     manifest.directory = Some(part);
-                    // The copied list of tenants already records which tenants were erased earlier. So the manifest needs to list only
-                    // those erased since the last snapshot.
+                    // This snapshot has a new copy of the list of tenants, which records all erased tenants. So the manifest's own list of
+                    // erased tenants can be reduced to those that were still in the previous snapshot.
                     manifest.erased.retain(|name, _| self.earlier.tenants.contains_key(name));
                 }
                 Err(error) => self.fail(&mut manifest, DIRECTORY, &error),
@@ -211,13 +213,15 @@ impl Run<'_> {
         let BackupRequest { storage, report, .. } = self.request;
         let earlier = &self.earlier;
         if self.request.keep.is_none() && earlier.keep_ms > 0 {
-            // A manual run without `--keep` must not remove the older snapshots that a scheduled job retains.
+            // Without `--keep`, the value of the previous backup run applies. A manual run must not remove the older snapshots that a
+            // scheduled job keeps.
             report.note(
                 "--keep is not set, so older snapshots are kept for as long as in the last run; --keep 0 removes them"
                     .to_owned(),
             );
         }
-        // The retention `--keep` of a run for selected tenants must not become the default for runs that back up all tenants.
+        // Only a backup of all tenants changes the default for `--keep`, which says how long old snapshots are kept. A backup of selected
+        // tenants sets it only if all tenants have never been backed up together.
         let sets_default = self.request.covers(DIRECTORY) || earlier.directory.is_none();
         let installation = match earlier.installation.as_str() {
             "" => format!("{:032x}", storage.clock.random()),
@@ -260,8 +264,8 @@ impl Run<'_> {
     async fn settle_absent_part(&self, tenant: &TenantId, part: &Part, manifest: &mut Manifest) -> anyhow::Result<()> {
         let BackupRequest { report, force_replace, .. } = self.request;
         let is_covered = self.request.covers(tenant.as_str());
-        // Drop an erased tenant even if this run is for other tenants. An operator usually removes an erased tenant from the backup job,
-        // and its data would then stay in the backup for ever.
+        // Remove an erased tenant from the backup even if this run backs up only other tenants. Operators usually take an erased tenant out
+        // of the backup job, so no later run would remove its data.
         let may_judge = is_covered || (self.has_same_source() && !self.is_foreign);
         if may_judge && self.was_erased(tenant, part) {
             self.check_drop(tenant, 0, part.profiles)?;
@@ -287,8 +291,8 @@ impl Run<'_> {
         now.life_number() > life || (now.life_number() == life && now.is_erased())
     }
 
-    /// Returns how long this run keeps the old copies of `owner`, which is a tenant or the list of tenants and tokens. The value comes from
-    /// `--keep`, or else from the previous run.
+    /// Returns for how many milliseconds the backup keeps old copies of `owner`. `owner` is a tenant's name, or `@directory` for the list
+    /// of tenants and tokens. The value comes from `--keep`, or else from the previous backup run.
     fn keep_ms_of(&self, owner: &str) -> u64 {
         let of_flag = self.request.keep_ms().filter(|_| self.request.covers(owner));
         let of_last_run = self.earlier.part(owner).and_then(|part| part.keep_ms);
@@ -321,7 +325,8 @@ impl Run<'_> {
             (Some(before), Some(now)) => !before.is_same_as(now),
             _ => true,
         };
-        // If all tenants of this run have been erased, it copies nothing, but must still remove their expired snapshots.
+        // Write a manifest even if nothing was copied, as long as nothing has failed. This happens if all selected tenants have been
+        // erased, and their expired snapshots must still be removed.
         let has_something_to_remove = manifest.failures.is_empty() && !self.history.manifests.is_empty();
         has_something_to_remove || self.earlier.list_owners().chain(manifest.list_owners()).any(is_new)
     }

@@ -34,8 +34,8 @@ pub(crate) struct PartVersion<'a> {
 
 impl PartVersion<'_> {
     pub(crate) fn date(self) -> SnapshotTime {
-        // A file-by-file copy of a server's bucket has no index. Use the time of the whole snapshot then, because it also accounts for the
-        // write-ahead logs.
+        // If the backup is a file-by-file copy of a server's bucket, `index` is empty and the times are estimates. Use the estimate for the
+        // whole snapshot, because it also takes the write-ahead logs into account.
         let at_ms = if self.part.index.is_empty() { self.manifest.at_ms } else { self.part.at_ms };
         SnapshotTime { at_ms, is_misdated: self.manifest.is_misdated }
     }
@@ -105,7 +105,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Lists the distinct copies of a tenant or of the directory, oldest first.
+    /// Lists the distinct copies of `owner` in the backup, oldest first. `owner` is a tenant's name, or `@directory` for the list of
+    /// tenants and tokens.
     pub(crate) fn list_versions(&self, owner: &str) -> Vec<PartVersion<'_>> {
         let all =
             self.manifests.iter().filter_map(|manifest| Some(PartVersion { manifest, part: manifest.part(owner)? }));
@@ -114,8 +115,8 @@ impl<'a> History<'a> {
         versions
     }
 
-    /// If the backup has several tenants that used this name one after the other, returns a text that explains how to select each with
-    /// `--at`.
+    /// A tenant name can be reused after its tenant was erased. If the backup has several tenants with this name, returns a text that
+    /// explains how to select each one with `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
         let lives = versions.chunk_by(|a, b| a.part.settings.life_number() == b.part.settings.life_number());
@@ -145,8 +146,8 @@ impl<'a> History<'a> {
         Ok((index.catalog()?, index.documents().cloned().collect()))
     }
 
-    /// Returns the tenants and tokens in the copy that `part` describes. Also returns the objects that record their changes and their
-    /// usage. If the copy has no index, everything is read from the keys that servers use.
+    /// Reads the tenants and tokens from the snapshot entry `part`. Also lists the objects with their change history and usage. In a
+    /// file-by-file copy of a bucket, `part` lists no objects, so they are read from the paths that servers use.
     pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(TenantDirectoryCopy, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
             let directory = match TenantDirectoryCopy::read(&self.place.bucket).await {

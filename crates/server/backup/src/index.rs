@@ -1,7 +1,8 @@
-//! The list of objects that a snapshot has of one tenant, or of the directory (docs/design/backup.md#format).
+//! The index: the list of the objects that a snapshot has for one tenant, or for the list of tenants and tokens
+//! (docs/design/backup.md#format).
 //!
-//! A document is stored under its original key. When a later backup run replaces or removes it, it moves to a key derived from its
-//! checksum.
+//! A *document* is an object that belongs neither to a block nor to the catalog, such as a tenant's settings. It is stored under its
+//! original key. When a later backup run replaces or removes it, it moves to a key derived from its checksum.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,7 @@ use crate::stored_block::parse_block_key;
 
 pub(crate) const BY_CHECKSUM: &str = "objects/";
 
-/// The objects of one owner in a bucket. An owner is a tenant, or the directory.
+/// The objects in a bucket that belong to `owner`. That is a tenant's name, or `@directory` for the list of tenants and tokens.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnedObjects<'a> {
     pub(crate) bucket: &'a Bucket,
@@ -29,15 +30,15 @@ pub(crate) struct OwnedObjects<'a> {
 /// The contents of a snapshot for one tenant, or for the directory of tenants and tokens.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Index {
-    /// The serialised catalog checkpoint of the tenant, or the serialised directory.
+    /// For a tenant, its serialised catalog. For the list of tenants and tokens, that list as JSON.
     pub(crate) state: String,
     pub(crate) objects: Vec<IndexEntry>,
-    /// The blocks that had reached their retention when the snapshot was taken.
+    /// The blocks that were older than the retention period, and so about to be deleted, when the snapshot was taken.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) expiring: BTreeSet<Ulid>,
 }
 
-/// An entry of an index: a document, or the `block.json` of a block.
+/// One object of a snapshot. It is either the `block.json` of a block, or an object outside the blocks, such as a tenant's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IndexEntry {
     pub(crate) key: String,
@@ -96,7 +97,8 @@ impl OwnedObjects<'_> {
         Ok(copy)
     }
 
-    /// Calls `read` on the document's original key. If the object there is missing or damaged, tries the key derived from its checksum.
+    /// Finds an object of a snapshot and calls `read` on it. It tries the original key first. If that object is missing or damaged, it
+    /// tries the key derived from the checksum, where older versions are kept.
     async fn find<T>(
         self,
         document: &IndexEntry,
@@ -137,7 +139,8 @@ impl IndexEntry {
         Self { key: self.key.clone(), bytes, sha256, modified_ms: self.modified_ms }
     }
 
-    /// Returns a reader for the content under `key`. If this object's checksum is known, the reader verifies it.
+    /// Returns a reader for the object `key` in `bucket`. The reader checks the content against this entry's size, and against its checksum
+    /// if that is known.
     pub(crate) fn source_at<'a>(&'a self, bucket: &'a Bucket, key: &'a str) -> SourceObject<'a> {
         let expected =
             if self.sha256.is_empty() { ExpectedContent::Anything } else { ExpectedContent::Sha256(&self.sha256) };

@@ -1,5 +1,5 @@
-//! Reads tenants and documents that are stored under their original keys: in a storage, a plain copy of it, or a backup without manifests.
-//! Documents are only listed, so the results have no checksums.
+//! Reads a tenant's catalog and lists its other objects, from the paths that servers use. This works for the servers' bucket, a
+//! file-by-file copy of it, and a backup without manifests. The listed objects are not read, so the results have no checksums.
 
 use anyhow::{bail, ensure};
 use flamelake_admin::TenantDirectoryCopy;
@@ -33,12 +33,12 @@ impl DataLocation {
         kind: PlaceKind,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<IndexEntry>)> {
-        // In a backup, read the catalog exactly as it is stored. The usual repair would add the blocks that an interrupted backup run has
-        // left behind.
+        // In a backup, read the catalog exactly as it is stored. The normal way of reading repairs a catalog by adding unlisted blocks.
+        // Here that would add the leftovers of an interrupted backup run.
         let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_backup_copy(tenant).await? };
         let (state, mut documents) = match copy {
             Some(state) => {
-                ensure!(state.version > 0, "the tenant's first backup has not been completed");
+                ensure!(state.version > 0, "cannot read the tenant from the backup, because the tenant's first backup has not been completed");
                 (state, self.list_deletes(tenant).await?)
             }
             None => self.read_catalog_and_deletes(tenant, report).await?,
@@ -52,9 +52,9 @@ impl DataLocation {
         tenant: &TenantId,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
-        // The catalog and the progress of delete requests must be from the same moment. If a delete advanced between the two reads, it
-        // could claim to have rewritten blocks that the catalog still lists. So list the objects of the deletes before and after reading
-        // the catalog, and compare.
+        // The catalog and the progress of delete requests must be from the same moment. Otherwise a delete request could appear to be
+        // finished while the catalog still lists the blocks with its rows. So list the objects of the delete requests before and after
+        // reading the catalog, and retry if they have progressed.
         let count_steps = |deletes: &[ObjectEntry]| {
             let names = deletes.iter().filter_map(|entry| entry.key.rsplit('/').next());
             names
@@ -94,8 +94,8 @@ impl DataLocation {
         Ok(documents)
     }
 
-    /// Lists what a snapshot must copy besides the tenants' data. That is `directory` (the list of tenants and tokens), the change records
-    /// up to its version, and the usage records.
+    /// Lists what a snapshot must copy besides the tenants' data. That is the list of tenants and tokens in `directory`, the stored changes
+    /// that led to this list, and the usage records.
     pub(crate) async fn list_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
         entries.retain(|entry| !directory.is_key_of_later_change(&entry.key));

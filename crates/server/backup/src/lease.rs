@@ -73,7 +73,8 @@ impl<'a> Lease<'a> {
             if !lease.is_held_by_another(Activity::Writing).await? {
                 return Ok(lease);
             }
-            // Both runs may have seen each other. They withdraw, and try again after different pauses.
+            // Another backup run wants the lease too. Both may have seen each other's lease object, so each deletes its own. They try again
+            // after pauses of different lengths.
             place.bucket.delete(&lease.key).await?;
             if !std::mem::replace(&mut has_waited, true) {
                 report.note("another backup to this place is running, or was just killed: waiting for it".to_owned());
@@ -121,7 +122,8 @@ impl<'a> Lease<'a> {
             drop(sender);
             outcome
         };
-        // A renewal is never cancelled, because its put could arrive after the delete below.
+        // Let a renewal of the lease finish instead of cancelling it. A cancelled write could still arrive after the lease object is
+        // deleted below, and would recreate it.
         let renew = async {
             while let Either::Right(_) = select(&mut work_ended, self.place.clock.sleep(RENEW_EVERY)).await {
                 if self.check().await.is_ok() {

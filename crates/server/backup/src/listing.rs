@@ -25,23 +25,25 @@ pub struct SnapshotSummary {
     pub bytes: u64,
     /// For each tenant, how many earlier tenants had the same name.
     pub lives: BTreeMap<String, u64>,
-    /// The tenants that this snapshot's run did not copy, each with the time of the older copy that the snapshot contains instead.
+    /// The tenants that were not copied again for this snapshot. The snapshot contains an older copy of each, and the value is the time of
+    /// that copy.
     pub older: BTreeMap<String, i64>,
     /// The error for each tenant or other item that this snapshot's run could not copy.
     pub failures: BTreeMap<String, String>,
 }
 
-/// Lists the snapshots, oldest first. If `tenants` is not empty, only these tenants are shown, and only the runs that copied one of them.
+/// Lists the snapshots, oldest first. If `tenants` is not empty, it lists only the snapshots that have a new copy of one of these tenants,
+/// and omits all other tenants.
 pub fn list_snapshots<'a>(
     backup: &'a DataLocation,
     tenants: &'a [TenantId],
-    report: ProgressReporter<'a>,
+    reporter: ProgressReporter<'a>,
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SnapshotSummary>>> {
     Box::pin(async move {
-        let history = History::read(backup, report).await?;
+        let history = History::read(backup, reporter).await?;
         ensure!(history.kind != PlaceKind::Storage, "{} is not a backup: check the flags --backup.…", backup.name);
         let is_wanted = |name: &str| tenants.is_empty() || tenants.iter().any(|tenant| tenant.as_str() == name);
-        report_peculiarities(&history, &is_wanted, report);
+        report_peculiarities(&history, &is_wanted, reporter);
 
         let versions = tenants.iter().flat_map(|tenant| history.list_versions(tenant.as_str()));
         let numbers = BTreeSet::from_iter(versions.map(|version| version.manifest.number));

@@ -1,5 +1,7 @@
-//! The stored form of a snapshot (docs/design/backup.md#format). A manifest has one part for each tenant and one for the directory. Each
-//! part refers to an index, which lists the objects. Because of these two levels, no single file has to list the blocks of all tenants.
+//! The manifest, which is the stored description of a snapshot (docs/design/backup.md#format).
+//!
+//! A manifest has one entry, called a part, for each tenant and one for the list of tenants and tokens. Each entry refers to a separate
+//! index file, which lists its objects. So no single file has to list the blocks of all tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +35,8 @@ pub(crate) struct Manifest {
     pub(crate) source: String,
     /// A random id of the installation. It changes only when `--replace` lets a different installation overwrite the backup.
     pub(crate) installation: String,
-    /// How long old snapshots of a new tenant are kept, in milliseconds, if a backup run has no `--keep` flag.
+    /// The default for `--keep`, in milliseconds: how long old snapshots are kept. It applies to a tenant that has no value from an earlier
+    /// backup run.
     pub(crate) keep_ms: u64,
     pub(crate) directory: Option<Part>,
     pub(crate) tenants: BTreeMap<String, Part>,
@@ -41,8 +44,8 @@ pub(crate) struct Manifest {
     /// run made that copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) failures: BTreeMap<String, String>,
-    /// The erased tenants by name, each with the number that distinguishes it from other tenants of the same name. A backup of selected
-    /// tenants needs this, because it does not include the list of tenants and tokens.
+    /// The names of erased tenants, each with the number of earlier tenants that had the same name. A backup of selected tenants needs
+    /// this, because it does not copy the list of tenants and tokens, which normally records erasures.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) erased: BTreeMap<String, u64>,
     /// The tenants whose copies were removed from this snapshot because they were older than `--keep` allows. It can also contain
@@ -60,11 +63,13 @@ pub(crate) struct Part {
     /// The checksum of the [`Index`](crate::index::Index), which lists the objects of this copy. Empty if the backup has no manifests, as
     /// in a file-by-file copy of a bucket.
     pub(crate) index: String,
-    /// The copy contains all profiles that were acknowledged before this time. If it is reused from an earlier run, this is before the
-    /// manifest's time.
+    /// This copy of the tenant contains all profiles that were acknowledged before this time. If an earlier backup run made the copy, this
+    /// time is earlier than the snapshot's.
     pub(crate) at_ms: i64,
-    /// Objects that were last modified before this time have been verified. It is the object store's modification time of the first
-    /// manifest that contains this copy. That time is unknown while the manifest is written, so it is filled in when the manifest is read.
+    /// Objects in the backup that were last modified before this time have had their checksums verified.
+    ///
+    /// The value is the modification time, in the object store, of the first manifest that contains this copy. It is unknown while that
+    /// manifest is written, so it is filled in when the manifest is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verified_ms: Option<i64>,
     /// The retention (`--keep`) of the backup run that made this copy. Release 0.3.0 did not record it, so it defaults to the manifest's
@@ -107,7 +112,7 @@ impl Manifest {
         self.format = FORMAT;
         ensure!(
             bucket.head(&self.key()).await?.is_none(),
-            "another backup run has already written the manifest {}",
+            "cannot save the snapshot, because another backup run has already written the manifest {}: run the backup again",
             self.key()
         );
         self.write(bucket).await
@@ -142,7 +147,8 @@ impl Manifest {
 }
 
 impl Part {
-    /// Returns an entry in which only the number of profiles and the size are set, both summed over the catalog's blocks.
+    /// Returns a manifest entry with the total number of profiles and bytes in the blocks of the catalog `state`. All other fields have
+    /// their defaults.
     pub(crate) fn measure(state: &CatalogState) -> Self {
         Self {
             profiles: state.blocks.values().map(|meta| meta.profile_count()).sum(),

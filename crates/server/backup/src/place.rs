@@ -12,9 +12,11 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tempfile::TempDir;
 
-/// The marker object of a backup. Without it, `flamelake admin backup` removes nothing. Release 0.2.0 left the object empty.
+/// The key of the object that marks a folder or bucket as a backup. `flamelake admin backup` deletes objects only where this marker exists.
+/// Flamelake 0.2.0 wrote it without content.
 const BACKUP_MARK: &str = "flamelake-backup";
-/// The object that records the time of the last restore of each tenant and of each whole installation, in Unix milliseconds.
+/// The key of the object that records when each tenant was last restored, in Unix milliseconds. It also records the restores of whole
+/// installations.
 const LAST_RESTORE: &str = "last-restore.json";
 const NO_ROOM: &str = "cannot write blocks to a temporary folder: set TMPDIR to a folder with free space";
 
@@ -43,16 +45,17 @@ pub(crate) enum PlaceKind {
 }
 
 impl DataLocation {
-    /// `name` describes the location in messages. `logs` are the write-ahead logs that belong to the data in `bucket`.
+    /// Creates a location for the data in `bucket`. `display_name` describes it in messages. `write_ahead_logs` are the logs that belong to
+    /// this data.
     pub fn new(
-        name: String,
+        display_name: String,
         bucket: Bucket,
-        logs: Vec<Arc<dyn LogStore>>,
-        config: CatalogConfig,
+        write_ahead_logs: Vec<Arc<dyn LogStore>>,
+        catalog_config: CatalogConfig,
         clock: SharedClock,
     ) -> Self {
-        let catalog = Arc::new(CatalogStore::new(bucket.clone(), Arc::clone(&clock), config, &Registry::new()));
-        Self { name, bucket, catalog, logs, clock, _folder: None }
+        let catalog = Arc::new(CatalogStore::new(bucket.clone(), Arc::clone(&clock), catalog_config, &Registry::new()));
+        Self { name: display_name, bucket, catalog, logs: write_ahead_logs, clock, _folder: None }
     }
 
     pub(crate) fn temporary(clock: &SharedClock) -> anyhow::Result<Self> {
@@ -102,7 +105,8 @@ impl DataLocation {
         Ok(None)
     }
 
-    /// Returns when each tenant was last restored. A damaged record is read as empty, which at worst makes a backup refuse that tenant.
+    /// Returns when each tenant was last restored into this storage. If the record is damaged, the result is empty. At worst, the next
+    /// backup then takes a restored tenant for one that has lost data, and refuses it.
     pub(crate) async fn read_restore_times(&self) -> anyhow::Result<BTreeMap<String, i64>> {
         let bytes = self.read_optional(LAST_RESTORE).await?.unwrap_or_default();
         Ok(serde_json::from_slice(&bytes).unwrap_or_default())

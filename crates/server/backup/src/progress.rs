@@ -84,6 +84,6 @@ pub(crate) fn count(counter: &AtomicU64, more: u64) {
 }
 
 /// Formats Unix milliseconds as RFC 3339 without rounding, so that passing the text to `--at` selects the same snapshot.
-pub fn format_timestamp(ms: i64) -> String {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true)
+pub fn format_timestamp(unix_ms: i64) -> String {
+    DateTime::from_timestamp_millis(unix_ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true)
 }

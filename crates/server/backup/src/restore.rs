@@ -48,13 +48,14 @@ pub struct RestoreRequest<'a> {
     pub backup: &'a DataLocation,
     /// The storage to restore into.
     pub storage: &'a DataLocation,
-    /// The tenants to restore. If the set is empty, all tenants and the directory are restored.
+    /// The tenants to restore. If the set is empty, all tenants are restored, together with the list of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--as`: restore the tenant under this name. `tenants` must then have exactly one entry.
     pub new_name: Option<TenantId>,
     /// The flag `--at`: use the newest snapshot up to this time. With `None`, the newest snapshot that contains the requested data is used.
     pub at_ms: Option<i64>,
-    /// The flag `--undo`: later deletes, revocations and removals that the restore must not apply.
+    /// The flag `--undo`: changes made after the snapshot that the restore must revert. These are delete requests, token revocations and
+    /// tenant removals.
     pub undo: UndoList,
     /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
     pub evidence_of_use: Option<String>,
@@ -82,7 +83,8 @@ struct Run<'a> {
     storage_logs: Spool,
     /// The evidence that servers are using the storage, or `None` if no evidence was found.
     evidence_of_use: Option<String>,
-    /// The tenants and installations that were restored into this storage before.
+    /// What earlier restores have written into this storage: the names of tenants, and an `installation_key` for each restore of a whole
+    /// installation.
     earlier_restores: BTreeSet<String>,
 }
 
@@ -100,7 +102,7 @@ impl<'a> RestoreRequest<'a> {
         Box::pin(async move {
             ensure!(
                 self.storage.kind().await? == PlaceKind::Storage,
-                "the storage to restore into is a backup: --storage.… names the target, and --backup.… the source"
+                "cannot restore, because the storage to restore into is a backup: check that the --storage.… flags name the target, and the --backup.… flags name the backup"
             );
             // A plain copy of a storage needs no lease, because no backup run removes objects from it.
             if self.backup.kind().await? == PlaceKind::Storage {
@@ -132,7 +134,8 @@ impl<'a> RestoreRequest<'a> {
         }
         self.check_manifests(&history)?;
 
-        // As in a backup, the logs are read before any catalog.
+        // Read the write-ahead logs before any catalog. A row that is flushed in between is then listed in the catalog, and cannot be
+        // missed.
         let targets = self.tenants.iter().map(|tenant| self.target_of(tenant).clone()).collect();
         let storage_logs =
             Spool::read_logs(self.storage, &targets, ProgressReporter::silent(&ProgressCounters::default())).await?;
@@ -164,7 +167,7 @@ impl<'a> RestoreRequest<'a> {
         }
         ensure!(
             self.at_ms.is_some() || !history.is_newest_damaged(),
-            "the newest manifest is damaged: choose an earlier snapshot with --at"
+            "cannot read the newest snapshot, because its manifest is damaged: choose an earlier snapshot with --at"
         );
         Ok(())
     }
@@ -175,7 +178,8 @@ impl<'a> RestoreRequest<'a> {
 }
 
 impl Run<'_> {
-    /// Whether the storage is the installation that the snapshot was taken from, or a full restore of that installation.
+    /// Whether the restore's destination is the Flamelake installation that the snapshot was taken from. It is also true if that whole
+    /// installation was restored into the destination earlier.
     fn is_storage_of(&self, snapshot: &Manifest) -> bool {
         let manifests = self.history.manifests.iter();
         let mut same_installation = manifests.filter(|manifest| manifest.installation == snapshot.installation);
@@ -215,7 +219,8 @@ impl RestoreCounts {
     }
 }
 
-/// Returns the key under which a storage records a full restore of the snapshot's installation. It is not a valid tenant name.
+/// Returns the name under which the destination records that a whole installation was restored into it from `snapshot`. The name cannot
+/// clash with a tenant's name.
 fn installation_key(snapshot: &Manifest) -> String {
     format!("@installation/{}", snapshot.installation)
 }

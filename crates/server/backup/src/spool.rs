@@ -1,7 +1,7 @@
-//! Buffers the profile frames of all write-ahead logs in a temporary file until their tenant is copied.
+//! Copies the profiles in all write-ahead logs to a temporary file, where they stay until their tenant is backed up.
 //!
-//! The logs are read before any catalog. A segment is deleted only when blocks cover it, so each acknowledged row is then either in this
-//! file or in a block of the catalog.
+//! The logs are read before any catalog. Servers delete a log segment only after its rows are in blocks. So each acknowledged row is either
+//! in this file or in a block that the catalog lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -71,7 +71,8 @@ impl Spool {
         let log = epoch.log_name();
         let mut segments = epoch.segments(0).await?;
         let mut last = 0;
-        // The segment after which the log has already been read a second time.
+        // A damaged segment is read a second time, but not a third. This holds the number of the last good segment before the most recent
+        // second attempt.
         let mut reread_after = None;
         while let Some(segment) = segments.next().await {
             match segment {
@@ -115,7 +116,7 @@ impl Spool {
         self.tenants.get(tenant).is_some_and(|logs| logs.contains_key(log))
     }
 
-    /// Whether the write-ahead logs have rows of the tenant that the blocks of `state` do not cover.
+    /// Whether the write-ahead logs have rows of the tenant that are not yet in any block of the catalog `state`.
     pub(crate) fn has_rows_above(&self, tenant: &TenantId, state: &CatalogState) -> bool {
         let mut logs = self.tenants.get(tenant).into_iter().flatten();
         logs.any(|(log, segments)| segments.range(state.watermark(log) + 1..).next().is_some())

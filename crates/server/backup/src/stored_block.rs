@@ -65,7 +65,8 @@ impl StoredBlock {
         Ok(())
     }
 
-    /// Returns this block with new metadata, as if an ingester had flushed the log segments in `range` to `address`. Nothing is written.
+    /// Returns this block with new metadata for storing it at `address`. The metadata makes it look like a block that an ingester has
+    /// flushed from the log segments in `range`. Nothing is written.
     pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: LogRange) -> anyhow::Result<Self> {
         // Edit the metadata as plain JSON, because `BlockMeta` would drop the copies of the Parquet footers.
         let mut fields: Map<String, Value> = serde_json::from_slice(&self.description)?;

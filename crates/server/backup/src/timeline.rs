@@ -5,7 +5,8 @@
 
 use flamelake_model::DAY_MS;
 
-/// If the newest backup run follows the previous one within this time, the gap is never treated as a clock error.
+/// An unusually long gap before the newest backup run can mean that the clock has jumped. Gaps up to this length are always accepted as
+/// real.
 const PAUSE_DOUBTED_MS: i64 = 2 * DAY_MS;
 
 /// Returns for each time whether it is out of order. `times` must be in the order of the runs.
@@ -32,7 +33,7 @@ pub(crate) fn find_misdated(times: &[i64]) -> Vec<bool> {
     is_misdated
 }
 
-/// The ages of the snapshots when the newest was taken.
+/// How old each snapshot was at the time of the newest snapshot.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotAges {
     /// The age of each snapshot, in the order of the runs. If a time is unreliable, the age is underestimated.
@@ -73,8 +74,8 @@ pub(crate) struct SnapshotTime {
     pub(crate) is_misdated: bool,
 }
 
-/// Returns the index of the newest snapshot up to `at_ms`. A snapshot with a wrong time is selected only if `at_ms` is within a second
-/// after that time.
+/// Returns the index of the newest snapshot taken at or before `at_ms`. Snapshots whose time came from a wrong clock are skipped, unless
+/// `at_ms` names such a time to within one second.
 pub(crate) fn select(dates: &[SnapshotTime], at_ms: i64) -> Option<usize> {
     let is_named = |date: &SnapshotTime| date.is_misdated && (0..1000).contains(&at_ms.saturating_sub(date.at_ms));
     let is_early_enough = |date: &SnapshotTime| !date.is_misdated && date.at_ms <= at_ms;

@@ -12,7 +12,7 @@ use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_ring::RingHandle;
 
-/// Whether pushes may pass. The registration sets this state, and the request path reads it.
+/// Whether this process's ingester accepts pushes. The code that joins and leaves the cluster sets this state, and every push checks it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Admission(Arc<State>);
 
@@ -54,10 +54,10 @@ impl Admission {
     }
 }
 
-/// Wraps the ingester of a single server, and refuses pushes in read-only mode. No other ingester can accept a refused push, so it returns
-/// `unavailable` to make clients retry.
+/// Wraps the ingester of a single server, and refuses pushes in read-only mode. There is no other ingester to accept them, so the error is
+/// `unavailable`, which makes clients retry.
 ///
-/// A single server does not register in a cluster. During startup and shutdown, its ports keep pushes away instead.
+/// Unlike in a cluster, it does not check for membership. During startup and shutdown, the server's ports do not pass pushes to it.
 pub(crate) struct AdmittingSingleIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) admission: Admission,
@@ -95,7 +95,7 @@ impl IngesterAdminApi for AdmittingSingleIngester {
     }
 }
 
-/// The ingester of a cluster member.
+/// Wraps the ingester of a cluster member. It accepts pushes only while the process is registered in the cluster and is not read-only.
 pub(crate) struct AdmittingIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) admission: Admission,

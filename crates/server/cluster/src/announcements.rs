@@ -35,8 +35,8 @@ impl Announcements {
         self.changed.notify_one();
     }
 
-    /// Returns the number of ingesters that all distributors use for a profile. If this distributor needs more, it also schedules an
-    /// announcement of the higher number.
+    /// Returns over how many ingesters all distributors spread the profiles that have this routing hash and timestamp. If `needed` is
+    /// higher, it also arranges for that number to be published to the other distributors.
     pub(crate) fn shards(&self, RingHash(key): RingHash, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
         let mut spreads = self.spreads.lock();
         if spreads.require(key, needed, now_ns / SECOND_NS) {
@@ -45,8 +45,8 @@ impl Announcements {
         spreads.shards(key, time_ns / SECOND_NS, now_ns / SECOND_NS)
     }
 
-    /// Reads what the other members have published in `snapshot`, and returns what this process must publish. `routes` is true for a
-    /// distributor, which is the only role that needs to know over how many ingesters a tenant is spread.
+    /// Reads the announcements of the other cluster members from `snapshot`, and returns this process's own announcement. Pass `routes` as
+    /// true if this process is a distributor. Only distributors need the announced number of ingesters per service.
     pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> MemberAnnouncement {
         let members = snapshot.members().iter().filter(|_| routes);
         let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();

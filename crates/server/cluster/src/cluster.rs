@@ -25,9 +25,11 @@ const LINGER: Duration = Duration::from_secs(2);
 /// How this process takes part in the cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// True for a single server, where no other process could accept refused pushes or needs to be notified at shutdown.
+    /// True if this process is a single server and not part of a cluster. It then has no other process to pass refused pushes to, or to
+    /// notify at shutdown.
     pub is_alone: bool,
-    /// If true, the process commits all rows and leaves the ring at SIGTERM. If false, its log is kept for the next start.
+    /// If true, the process writes all in-memory rows to blocks and leaves the cluster at SIGTERM. If false, it keeps its write-ahead log
+    /// for the next start.
     pub leaves_at_stop: bool,
     /// How long committing all rows at shutdown may take.
     pub commit_within: Duration,
@@ -110,8 +112,8 @@ impl Cluster {
         self.config.is_alone
     }
 
-    /// Returns the hook with which the ingester rejoins the cluster after another ingester has taken it for lost and closed its write-ahead
-    /// log.
+    /// Returns the hook with which this process's ingester rejoins the cluster. It is needed if another ingester has wrongly considered
+    /// this one dead and has closed its write-ahead log.
     pub fn registrar(&self) -> Arc<dyn RingRegistrar> {
         Arc::clone(&self.registration) as _
     }
@@ -129,7 +131,7 @@ impl Cluster {
         admitting
     }
 
-    /// Creates the task that uses this process's ingester to recover the logs of lost ingesters.
+    /// Creates the task in which this process's ingester writes the write-ahead logs of dead ingesters into blocks.
     pub(crate) fn recoverer(&self, ingester: &Arc<Ingester>) -> Recoverer {
         Recoverer {
             ring: self.ring_handle(),
@@ -147,8 +149,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the task that publishes this process's announcements. The announcements of other members are read immediately, before any
-    /// push is routed.
+    /// Returns the task that publishes this process's storage format and routing rules to the cluster. This function also reads those of
+    /// the other members at once, so that they are known before any push is routed.
     pub(crate) fn announcer(&self) -> impl Future<Output = ()> + use<> {
         let members = self.members();
         let ring = self.ring_handle();
@@ -178,8 +180,8 @@ impl Cluster {
     }
 
     /// Sets whether the process commits all rows and leaves the ring when it stops. This overrides the configuration.
-    pub fn set_leaves_at_stop(&self, leaves: bool) {
-        self.leaves.store(leaves, Ordering::Relaxed);
+    pub fn set_leaves_at_stop(&self, should_leave: bool) {
+        self.leaves.store(should_leave, Ordering::Relaxed);
     }
 
     /// Whether the process will leave the ring when it stops.
@@ -192,7 +194,7 @@ impl Cluster {
         self.admission.read_only_since_ms()
     }
 
-    /// Switches read-only mode on or off. Returns the time in Unix milliseconds since which it is on.
+    /// Switches the ingester's read-only mode on or off. Returns when the mode began, in Unix milliseconds, or `None` if it is now off.
     pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         self.registration.set_read_only(read_only).await
     }
@@ -205,10 +207,10 @@ impl Cluster {
         }
     }
 
-    /// Closes the log, after the ports have closed.
+    /// Closes the ingester's write-ahead log. Call it after the ports have closed.
     ///
-    /// A single server first writes all rows into blocks, because no peer would read its log and its next start may have other settings. It
-    /// skips that after a failure, because the head may be incomplete.
+    /// A single server first writes all rows into blocks, because no other process would read its log and its next start may have other
+    /// settings. It skips that if it is stopping because of a failure, since the rows in memory may then be incomplete.
     pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
         if self.config.is_alone && self.is_stop_requested.load(Ordering::Relaxed) {
             let what = "write all rows into blocks (they stay in the write-ahead log for the next start)";
@@ -222,10 +224,12 @@ impl Cluster {
         self.config.commit_within
     }
 
-    /// Commits the ingester's rows, closes its log, leaves the ring, and keeps answering queries for `linger`. Returns `false` on failure.
-    /// The process then stays a member, and its next start or a peer reads its log.
+    /// Writes the ingester's rows to blocks, closes its write-ahead log, and leaves the cluster. It then waits for `keep_answering_for`, so
+    /// that running queries can finish.
+    ///
+    /// Returns `false` on failure. The process then stays a member, and its log is read at its next start or by another ingester.
     #[boxed]
-    pub async fn leave_ring(&self, ingester: Option<&Arc<Ingester>>, linger: Duration) -> bool {
+    pub async fn leave_ring(&self, ingester: Option<&Arc<Ingester>>, keep_answering_for: Duration) -> bool {
         if let Some(ingester) = ingester
             && !run_with_timeout(
                 &self.clock,
@@ -243,7 +247,7 @@ impl Cluster {
         let left =
             run_with_timeout(&self.clock, "leave the ring", RING_UPDATE_TIMEOUT, self.registration.leave()).await;
         if left {
-            self.clock.sleep(linger).await;
+            self.clock.sleep(keep_answering_for).await;
         }
         left
     }

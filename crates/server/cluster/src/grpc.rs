@@ -19,9 +19,9 @@ use crate::ring_view::{KnownIngester, RingView};
 pub struct GrpcMemberConnector(PeerChannels);
 
 impl GrpcMemberConnector {
-    /// Creates a client for other cluster members that uses the gRPC connections in `peers`.
-    pub fn new(peers: PeerChannels) -> Self {
-        Self(peers)
+    /// Creates a client for other cluster members that uses the gRPC connections in `peer_channels`.
+    pub fn new(peer_channels: PeerChannels) -> Self {
+        Self(peer_channels)
     }
 }
 

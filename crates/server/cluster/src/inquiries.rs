@@ -30,14 +30,15 @@ pub struct RingBroadcaster {
 }
 
 impl RingBroadcaster {
-    /// Creates the service. It answers no topic until [`register`](Self::register) is called.
-    pub fn new(ring: RingHandle, own_id: MemberId, peers: PeerChannels) -> Arc<Self> {
-        Arc::new(Self { ring, own_id, peers, respondents: Mutex::default() })
+    /// Creates the broadcaster. It cannot answer requests from other members until a handler for their topic is added with
+    /// [`register`](Self::register).
+    pub fn new(ring: RingHandle, local_member_id: MemberId, peer_channels: PeerChannels) -> Arc<Self> {
+        Arc::new(Self { ring, own_id: local_member_id, peers: peer_channels, respondents: Mutex::default() })
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register(&self, topic: BroadcastTopic, respondent: &Arc<impl BroadcastHandler + 'static>) {
-        self.respondents.lock().insert(topic as u32, Arc::downgrade(respondent) as _);
+    pub fn register(&self, topic: BroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
+        self.respondents.lock().insert(topic as u32, Arc::downgrade(handler) as _);
     }
 
     /// The service for the internal port.

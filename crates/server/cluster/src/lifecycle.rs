@@ -28,8 +28,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 
-/// This constant and the next four order the steps 2 to 6 of the shutdown, which the module documentation lists. The tasks with the highest
-/// number stop first.
+/// The shutdown stages, from `NOTIFY` down to `RING`. Tasks in a stage with a higher number stop first. They correspond to steps 2 to 6 of
+/// the shutdown in the module documentation.
 const NOTIFY: usize = 4;
 const PORTS: usize = 3;
 const INGESTER: usize = 2;
@@ -40,7 +40,7 @@ const RING: usize = 0;
 const MARGIN: Duration = Duration::from_secs(2);
 /// How long a background task may take to stop. Its work can be resumed from any point.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long pending pushes and the tombstone may take to be written to the log.
+/// At shutdown, how long the ingester may take to write pending pushes and the end marker to its write-ahead log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 type NeverFails = Result<(), Infallible>;
@@ -71,7 +71,8 @@ impl ProcessLifecycle {
         self.0.run_unless_task_fails(step).await
     }
 
-    /// Serves a port until the token is cancelled. Requests in flight then have `drain_timeout` to finish.
+    /// Starts a task that serves a port. At shutdown, the `CancellationToken` that is passed to `serve` is cancelled. Requests in flight
+    /// then have `drain_timeout` to finish.
     pub fn serve_port<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
@@ -111,13 +112,14 @@ impl ProcessLifecycle {
         self.spawn_background_task("recovery of lost ingesters", |stop| recoverer.run(stop));
     }
 
-    /// Starts a background task that runs until the token is cancelled.
+    /// Starts a background task. At shutdown, the `CancellationToken` that is passed to `run_task` is cancelled, and the task must then
+    /// end.
     pub fn spawn_background_task<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         name: &'static str,
-        work: impl FnOnce(CancellationToken) -> F,
+        run_task: impl FnOnce(CancellationToken) -> F,
     ) {
-        self.0.set_shutdown_stage(BACKGROUND).spawn_task(name, BACKGROUND_TIMEOUT, |stop| infallible(work(stop)));
+        self.0.set_shutdown_stage(BACKGROUND).spawn_task(name, BACKGROUND_TIMEOUT, |stop| infallible(run_task(stop)));
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.

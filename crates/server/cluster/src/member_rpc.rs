@@ -1,7 +1,8 @@
-//! Client and server of `flamelake.member.v1`, through which members report their epoch of the ring and the ingesters that they know.
+//! Client and server of the gRPC service `flamelake.member.v1`. Through it, a process reports which version (epoch) of the cluster's member
+//! list it has, and which ingesters are in that list.
 //!
-//! A joining ingester uses it to wait until the other members know it, before it accepts pushes. A process that gets no updates from etcd
-//! uses it to fetch the ring from the ingesters.
+//! A joining ingester uses the service to wait until the other members know about it, before it accepts pushes. A process that gets no
+//! updates from etcd uses it to fetch the list from the ingesters.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use tonic::{Request, Response, Status};
 
 use crate::ring_view::{KnownIngester, RingView};
 
-/// How long a member waits to reach the caller's epoch before it returns its current one.
+/// How long this process waits for the version of the member list that a caller asks about. After that, it answers with the version that it
+/// has.
 const EPOCH_WAIT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,7 +54,8 @@ impl MemberService for MemberRpc {
     }
 }
 
-/// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
+/// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update before
+/// it answers.
 pub(crate) async fn wait_for_epoch(peers: &PeerChannels, member: &Member, epoch: u64) -> Result<u64, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
     let request = peer::build_peer_request(v1::NoteRequest { epoch }, CALL_TIMEOUT);

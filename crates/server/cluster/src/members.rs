@@ -25,7 +25,7 @@ use crate::ring_view::RingView;
 
 /// Maximum number of store-gateways that are tried for one block, and of ingesters that are asked to answer for an unreachable ingester.
 const CANDIDATES: usize = 3;
-/// How long a query waits to learn of a ring epoch that an ingester already knows.
+/// How long a query waits for this process's member list to be updated, after an ingester has reported a newer version of that list.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request waits while a role has no available member. It is less than the default `distributor.push.timeout`, so that the error
 /// names the cause.
@@ -116,8 +116,8 @@ impl RingMembers {
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
-    pub fn announce_stored_format_version(&self, format: u32) {
-        self.announcements.raise_format(format);
+    pub fn announce_stored_format_version(&self, format_version: u32) {
+        self.announcements.raise_format(format_version);
     }
 
     /// Closes the connections to processes that are no longer members.
@@ -157,8 +157,8 @@ impl RingMembers {
         false
     }
 
-    /// Waits briefly for an available member of the role. A member is ready slightly before this process learns of it, and one whose lease
-    /// has expired usually comes back immediately.
+    /// Waits briefly until some cluster member with this role is available. A short wait often helps: this process learns of a new member
+    /// with a small delay, and a member whose etcd lease has expired usually returns at once.
     async fn until_any(&self, role: Role, is_available: fn(&MemberStatus) -> bool) {
         let has_one = |snapshot: &ring::RingSnapshot| snapshot.with_role(role).any(is_available);
         if has_one(&self.ring.snapshot()) {
@@ -222,8 +222,8 @@ impl IngestersForPushes for RingMembers {
 #[async_trait]
 impl IngestersForDeletes for RingMembers {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
-        // Ask the ingesters for their member lists. A new ingester makes sure that the other ingesters know it, but does not wait for
-        // compactors.
+        // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester accepts
+        // pushes once the other ingesters know it, so a compactor's own list may lack it.
         loop {
             let RingView { epoch, ingesters } = self.view();
             let others = ingesters.iter().filter(|known| known.name != self.own.as_str());
@@ -247,9 +247,9 @@ impl IngestersForQueries for RingMembers {
         let RingView { epoch, ingesters } = self.view();
         let members =
             ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
-        // `marking` lists the ingesters that record in a tenant's catalog that they hold its rows. A query skips them unless the catalog
-        // names them. That is safe only if this process knows all ingesters. Otherwise `marking` stays empty and all are queried, so that
-        // their answers can reveal a newer member list.
+        // Some ingesters register in a tenant's catalog before they accept its rows. `marking` lists them, and a query skips them unless
+        // the catalog names them. That is safe only if this process's member list is complete. Otherwise leave `marking` empty, so that all
+        // ingesters are queried and can report a newer list.
         let complete = self.ring.snapshot_if_complete().filter(|snapshot| snapshot.epoch() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
         IngesterSet { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
@@ -267,7 +267,7 @@ impl IngestersForQueries for RingMembers {
             _ = self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
             () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
-                "the member list of this process is outdated (epoch {}, but an ingester has {epoch}) and could not be refreshed: check the connection to etcd",
+                "cannot refresh this process's outdated list of cluster members (it has version {}, but an ingester has version {epoch}): check the connection to etcd",
                 self.view().epoch
             ))),
         }
@@ -307,8 +307,8 @@ impl StoreGateways for RingMembers {
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
         let mut members = self.ring.snapshot().gateways_for(block, CANDIDATES);
-        // This process may have just read a catalog in a newer format, which the ring does not reflect yet. Skip gateways that cannot read
-        // it.
+        // Skip the store-gateways that cannot read the newest storage format. The member list may still show them as usable, if this
+        // process has only just found a catalog in that format.
         members.retain(|member| member.newest_readable_format_version() >= self.announcements.stored_format());
         members.iter().map(|member| self.gateway(member)).collect()
     }

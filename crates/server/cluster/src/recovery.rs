@@ -57,7 +57,7 @@ impl Recoverer {
     }
 
     async fn recover(&self, member: &Member) {
-        warn!(member = %member.id, "an ingester is lost: recovering its write-ahead log");
+        warn!(member = %member.id, "an ingester is considered dead, so this process is recovering its write-ahead log");
         if let Err(error) = self.ingester.recover_dead_ingester(member.id.as_str()).await {
             warn!(member = %member.id, error = &error as &dyn std::error::Error, "cannot recover the write-ahead log of a lost ingester; will retry");
             return;
@@ -111,14 +111,14 @@ impl Recoverer {
     }
 }
 
-/// The names of logs without a member, and whether each has been recovered. A name must be seen in two listings, so that a starting process
-/// is not disturbed. Each is recovered only once.
+/// The write-ahead logs whose ingester is not a cluster member, by ingester name, each with whether it has been recovered. A log is
+/// recovered only once, and only after two listings have shown it, because its ingester may just be starting.
 #[derive(Debug, Default)]
 struct Orphans(BTreeMap<String, bool>);
 
 impl Orphans {
-    /// Takes the names of a new listing. Returns those that were in the previous listing too and are not recovered yet, and marks them as
-    /// recovered.
+    /// Updates the set from a new listing of the ingesters that have logs but are not members. Returns the names to recover now, and marks
+    /// them as recovered. These are the names that were also in the previous listing and have not been recovered yet.
     fn due(&mut self, now: BTreeSet<String>) -> Vec<String> {
         self.0.retain(|name, _| now.contains(name));
         let mut due = Vec::new();
@@ -135,7 +135,7 @@ impl Orphans {
         due
     }
 
-    /// Marks a name as not recovered, so that it is due again.
+    /// Records that recovering the logs of the ingester `name` has failed, so that the next call of `due` returns it again.
     fn retry(&mut self, name: &str) {
         self.0.insert(name.to_owned(), false);
     }

@@ -17,8 +17,9 @@ use crate::remote::MemberConnector;
 
 /// Delay between attempts to reach etcd or a member.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long a joining process waits for members that do not answer, as a multiple of the etcd lease's TTL. After that time, such a member
-/// is either considered dead by all, or it learns of this process from an ingester's answer (`IngesterSet::epoch`).
+/// How long a joining process waits for other members to confirm that they know it, as a multiple of the etcd lease's TTL. A member that
+/// has not confirmed by then is either considered dead, or will learn of the new process when it queries an ingester
+/// (`IngesterSet::epoch`).
 const LEASES: u32 = 3;
 
 /// Changes this process's state in the ring, and admits or refuses pushes accordingly.
@@ -49,7 +50,8 @@ impl Registration {
         Self { ring, instance, admission, remote, clock, lease_ttl, membership, superseded }
     }
 
-    /// Takes a new membership in the state `JOINING`, announces it to the other members, and makes it `ACTIVE`.
+    /// Completes joining the cluster. `membership` is this process's new entry, in the state `JOINING`. It is announced to the other
+    /// members and then changed to `ACTIVE`.
     pub(crate) async fn begin(&self, membership: Membership) {
         let token = membership.superseded_token();
         let _ = self.superseded.set(token);
@@ -106,8 +108,8 @@ impl Registration {
         }
     }
 
-    /// Becomes `ACTIVE`. Pushes are admitted first, because a distributor may see the new state in etcd before this process gets the
-    /// confirmation.
+    /// Changes this process's state in etcd to `ACTIVE`. The ingester starts accepting pushes before that, because a distributor may see
+    /// the new state before etcd has confirmed it to this process.
     async fn activate(&self, membership: &Membership) {
         let superseded = membership.superseded_token();
         if superseded.is_cancelled() {
@@ -146,7 +148,7 @@ impl Registration {
             biased;
             _ = announce => info!(epoch = snapshot.epoch(), "all live queriers and ingesters have seen this process join the ring"),
             () = self.clock.sleep(self.lease_ttl.max(self.ring.lease_ttl()) * LEASES) => {
-                warn!(epoch = snapshot.epoch(), "some members did not confirm that this process joined the ring; they will learn of it from the ingesters");
+                warn!(epoch = snapshot.epoch(), "some cluster members did not confirm in time that this process joined the ring; continuing, because they will get the new member list from the ingesters");
             }
         }
     }

@@ -19,7 +19,8 @@ pub trait MemberConnector: Debug + Send + Sync {
     /// A client for the store-gateway of a member.
     fn gateway(&self, member: &Member) -> Arc<dyn StoreGatewayApi>;
 
-    /// Returns a member's epoch of the ring, after the member has waited briefly to reach `epoch`.
+    /// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update
+    /// before it answers.
     async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError>;
 
     /// Fetches an ingester's view of the ring.

@@ -11,7 +11,7 @@ pub struct KnownIngester {
     pub address: String,
 }
 
-/// The ingesters of the ring at one epoch.
+/// The ingesters in one version of the cluster's member list.
 #[derive(Clone, Debug)]
 pub struct RingView {
     /// The version of the ring, which increases with every change.

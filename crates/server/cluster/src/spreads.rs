@@ -1,8 +1,9 @@
-//! Lets all distributors agree on the number of ingesters over which each tenant and service is spread (docs/design/pushes.md#routing).
+//! Lets all distributors agree on the number of ingesters over which the profiles of each service are spread
+//! (docs/design/pushes.md#routing).
 //!
 //! A retried push must reach the same ingester as the first attempt, even through another distributor and while the number changes. So each
-//! distributor publishes *statements* in the ring: "from this time to that time, use at least so many ingesters". A profile uses the
-//! highest number that was stated for its own timestamp. A statement begins in the future, and is never withdrawn.
+//! distributor publishes entries in etcd, such as "from 10:00 to 12:00, use at least 4 ingesters for this service". A profile is routed by
+//! the highest number that is published for its timestamp. An entry always begins in the future, and is never withdrawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +12,11 @@ use flamelake_ring::IngesterSpread;
 /// A newly published number of ingesters for a service takes effect after this many seconds, so that all distributors have received it by
 /// then.
 const LEAD_S: i64 = 5;
-/// A published number of ingesters for a service is valid for one to two of these periods. Its validity ends at a multiple of the period,
-/// so that one write to etcd renews it for many services.
+/// A distributor publishes over how many ingesters a service is spread. Such an entry is valid for one to two periods of this length, and
+/// expires at a multiple of it. Many entries thus expire together and can be renewed with one write to etcd.
 const PERIOD_S: i64 = 3600;
-/// A profile is routed by its own timestamp only if that is within this many seconds of now. Other profiles are routed like current ones,
-/// so that imports of old data are spread too.
+/// A profile is spread over the number of ingesters that was valid at its timestamp, if that is within this many seconds of now. Other
+/// profiles use the current number, so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
 /// Maximum number of `IngesterSpread` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
@@ -24,7 +25,8 @@ const STATED_MAX: usize = 8192;
 /// All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
-    /// The statements that were read from the ring. Routing uses only these, so that all distributors agree.
+    /// The entries that distributors have published in etcd, each with a number of ingesters for a service. Routing uses only published
+    /// entries, so that all distributors agree.
     known: BTreeSet<IngesterSpread>,
     own: BTreeSet<IngesterSpread>,
     /// The numbers of ingesters that this distributor needs but has not published yet, by the routing hash of the tenant and service.
@@ -32,15 +34,16 @@ pub(crate) struct Spreads {
 }
 
 impl Spreads {
-    /// The number of ingesters over which profiles with this key and timestamp are spread.
+    /// Returns over how many ingesters the profiles with the timestamp `time_s` are spread. `key` is the routing hash of their tenant and
+    /// service.
     pub(crate) fn shards(&self, key: u32, time_s: i64, now_s: i64) -> u32 {
         let at = if (time_s - now_s).abs() <= OWN_TIME_WITHIN_S { time_s } else { now_s };
         let in_force = of_key(&self.known, key).filter(|spread| (spread.from_s..spread.until_s).contains(&at));
         in_force.map(|spread| spread.shards).fold(1, u32::max)
     }
 
-    /// Records that this distributor needs `shards` ingesters for the routing hash `key`. Returns true if the distributor must publish that
-    /// number, because no known entry provides enough ingesters for long enough.
+    /// Records that this distributor needs to spread a service over `shards` ingesters. `key` is the routing hash of the tenant and
+    /// service. Returns true if the distributor must publish this number, because the published numbers are too low or expire soon.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
         let suffices = |spread: &IngesterSpread| {
             spread.shards >= shards
@@ -54,8 +57,8 @@ impl Spreads {
         is_new
     }
 
-    /// Updates the known numbers of ingesters per service: adds the entries that distributors have published (`in_ring`), and drops expired
-    /// ones. Returns the entries that this distributor must publish.
+    /// Updates which numbers of ingesters apply to each service. It adds the entries that all distributors have published in etcd
+    /// (`in_ring`), and drops expired entries. Returns the entries that this distributor must publish.
     pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<IngesterSpread>, now_s: i64) -> Vec<IngesterSpread> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
@@ -69,8 +72,8 @@ impl Spreads {
             from_s,
             until_s,
         });
-        // Also republish the known entries that have disappeared from etcd because their distributor has left, so that new distributors see
-        // them.
+        // When a distributor leaves, its entries disappear from etcd although they are still valid. Publish them again from this
+        // distributor, so that distributors that start later see them too.
         let room = STATED_MAX.saturating_sub(self.own.len());
         self.own.extend(self.known.difference(in_ring).copied().chain(new).take(room));
         self.own.iter().copied().collect()

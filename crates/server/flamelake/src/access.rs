@@ -5,7 +5,8 @@ use flamelake_auth::{RequiredAccess, Right};
 
 /// Exact paths, and prefixes that end in `/`. The longest match wins.
 const PATHS: &[(&str, RequiredAccess)] = &[
-    // Kubelets and Prometheus send no tokens. For a request without a token, these paths reveal nothing about any tenant.
+    // These paths are open, because Kubernetes probes and Prometheus send no tokens. Without a token, the responses contain no information
+    // about any tenant.
     ("/ready", RequiredAccess::Open),
     ("/healthz", RequiredAccess::Open),
     ("/metrics", RequiredAccess::Open),

@@ -13,21 +13,22 @@ const JFR_RATE: u32 = 100;
 /// The maximum size of a decompressed file.
 const UNPACKED_BYTES_MAX: usize = 256 << 20;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-/// Users sometimes compress a file that is already compressed.
+/// The maximum number of nested gzip layers to unpack. Users sometimes compress a file that is already compressed.
 const GZIP_LAYERS_MAX: usize = 3;
 /// The memory for decoding one frame of a folded stack that no other stack shares.
 const FRAME_BYTES: usize = 160;
 /// How many bytes at the start of a file are checked to decide whether it is text.
 const TEXT_PROBE_BYTES: usize = 4096;
-/// The bytes of memory needed to decode one byte of a file. For text formats, `FRAME_BYTES` per stack frame is added. `BINARY_FACTOR` is
-/// the total for all other formats.
+/// The estimated bytes of memory for decoding one byte of a text file, in addition to `FRAME_BYTES` per stack frame. `BINARY_FACTOR` is the
+/// estimate per byte for binary files.
 const TEXT_FACTOR: usize = 2;
 const BINARY_FACTOR: usize = 10;
-/// The default maximum profile size of `/ingest`. Much larger files usually fit within it, because most of a file only repeats stacks.
+/// The size limit for the first attempt to convert a file. It is the default maximum profile size of `/ingest`. Even much larger files
+/// usually convert to less, because most of their content is repeated stacks.
 const PUSH_PROFILE_BYTES_MAX: usize = 4 << 20;
 /// The memory for building the tables of a profile of `PUSH_PROFILE_BYTES_MAX`.
 const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
-/// The memory for a parsed JSON array or object, and for any other JSON value.
+/// The estimated memory of one parsed JSON array or object. `JSON_VALUE_BYTES` is the estimate for any other JSON value.
 const JSON_CONTAINER_BYTES: usize = 64;
 const JSON_VALUE_BYTES: usize = 8;
 /// Only the size is limited, because a user who uploads a file wants to see all of it.
@@ -47,15 +48,15 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         return Err(capture.to_string());
     }
     if is_compressed(&plain) {
-        return Err("the file is compressed with Zstandard or LZ4, or too many times: decompress it, or compress it once with gzip".to_owned());
+        return Err("cannot read the file, because it is compressed with Zstandard or LZ4, or has too many layers of gzip: decompress it, or compress it once with gzip".to_owned());
     }
     let worst_bytes = decoded_bytes_estimate(&plain);
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
     let take_the_rest = || memory.reserve_bytes(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.reserve_bytes(usual_bytes).map_err(|error| error.message)?;
     let format = Format::detect(&plain).map_err(|error| error.to_string());
-    // The converters of other formats can stop when the profile exceeds a size, but pprof is not converted. For pprof and unknown formats,
-    // reserve the worst-case memory at once.
+    // For pprof and unknown formats, reserve the worst-case memory at once. Other formats can first be tried with less memory, because
+    // their converters stop at a size limit.
     if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;
     }
@@ -69,7 +70,8 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         until_ns: 2_000_000_000,
         is_now: true,
         has_time: true,
-        // A rate of 0 keeps the values of untyped stacks as counts, instead of converting them to time.
+        // Formats such as folded stacks do not say what their values measure. A sample rate of 0 keeps these values as counts, instead of
+        // converting them to time.
         sample_rate: if format == Format::Jfr { JFR_RATE } else { 0 },
         spy: "unknown".to_owned(),
     };

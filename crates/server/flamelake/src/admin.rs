@@ -169,7 +169,7 @@ async fn config(State(admin): State<StatusState>, Query(query): Query<ConfigMode
         "" => Ok(yaml(&admin.config.all)),
         "diff" => Ok(yaml(&admin.config.diff)),
         "defaults" => Ok(yaml(&admin.config.defaults)),
-        other => Err(StatusError::invalid_argument(format!("mode {other:?} is unknown: use diff or defaults")).into()),
+        other => Err(StatusError::invalid_argument(format!("the parameter mode must be `diff` or `defaults`, not {other:?}")).into()),
     }
 }
 

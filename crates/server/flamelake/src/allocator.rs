@@ -26,7 +26,8 @@ impl Arenas {
     pub(crate) fn prepare() -> Self {
         let set_by_operator = std::env::var("_RJEM_MALLOC_CONF").unwrap_or_default();
         if !set_by_operator.contains("decay") {
-            // Arena 0 already exists for this thread, so it is set directly. The others take the defaults when they are created.
+            // The `arenas.*` settings apply only to jemalloc arenas that are created later. Arena 0 already exists, so set its values
+            // separately.
             for (name, after_ms) in [
                 (&b"arenas.dirty_decay_ms\0"[..], DECAY_MS),
                 (b"arenas.muzzy_decay_ms\0", 0),

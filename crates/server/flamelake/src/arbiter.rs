@@ -16,7 +16,8 @@ use tracing::{info, warn};
 
 use crate::config::ServerSettings;
 
-/// No put takes this long, so anything older was left by a crash.
+/// The age at which the leftovers of an unfinished write to the bucket are removed. No write takes this long, so they must come from a
+/// crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 const REPORT_WAITING_EVERY: Duration = Duration::from_secs(5);
 
@@ -130,7 +131,8 @@ async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
     }
 }
 
-/// Whether a version ID on an object shows that the bucket keeps old versions. Google Cloud Storage, for example, gives every object one.
+/// Whether, on this storage backend, an object with a version ID proves that the bucket keeps old versions. That is not true of Google
+/// Cloud Storage, for example, which gives every object a version ID.
 pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
     matches!(settings.storage.backend.as_str(), "s3" | "azure")
 }

@@ -227,17 +227,17 @@ async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<KeyChange>> 
     }
 }
 
-/// Checks that no server uses the storage. If one may be running, the inner `Err` says why.
+/// Checks that no server uses the storage. If a server may be running, the inner result is an `Err` that describes the evidence.
 ///
-/// Otherwise, if the storage is a folder that a server has used, the result holds that folder's lock. No server can start while the caller
-/// keeps it.
+/// If the storage is a folder that a server has used before, the inner `Ok` holds the lock of that folder. No server can start until the
+/// caller drops it.
 async fn exclude_servers(
     settings: &ServerSettings,
     bucket: &Bucket,
 ) -> anyhow::Result<Result<Option<FileLogStore>, String>> {
     for change in ring_keys(settings).await? {
         if let KeyChange::Alive(id, Some(_)) = change {
-            return Ok(Err(format!("member {id} of the cluster that uses this storage is running")));
+            return Ok(Err(format!("the cluster member {id} is still running and uses this storage")));
         }
     }
     if !recorded_disks(bucket).await?.is_empty() {

@@ -13,7 +13,8 @@ use tracing::warn;
 /// The default maximum age of a backup: one day between runs, plus half a day for a run to finish.
 const NIGHTLY_AGE_MAX: Duration = Duration::from_secs(36 * 3600);
 
-/// Maximum number of pairs of backup location and tenant that get their own series. Failed backups take priority.
+/// The maximum number of series in each per-tenant backup metric. There is one series per backup location and tenant. Above the limit,
+/// failed backups are exported first.
 const ENTRIES_MAX: usize = 1000;
 
 flamelake_runtime::metrics! {
@@ -69,7 +70,8 @@ pub(crate) fn export(
                 Ok(status) => {
                     let age_max = if age_max.is_zero() && status.is_some() { NIGHTLY_AGE_MAX } else { age_max };
                     let status = status.unwrap_or_default();
-                    // Update only after a change, because a scrape during the update would miss the series and resolve an alert.
+                    // Update the gauges only if the status has changed. An update briefly removes their series, and a scrape at that moment
+                    // would wrongly resolve an alert.
                     if status != shown {
                         gauges.show(&status);
                         shown = status;

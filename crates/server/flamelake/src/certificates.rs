@@ -16,10 +16,11 @@ use crate::tls::Tls;
 type Validities = Vec<(CertificateKind, CertificateValidity)>;
 
 struct Certificates {
-    /// Each port with its value of the label `file`, which is the same as in `flamelake_reloaded_file_good`.
+    /// The TLS state of each port, with the value that its metrics have in the label `file`, such as `tls-http`.
+    /// `flamelake_reloaded_file_good` uses the same values.
     ports: Vec<(&'static str, Arc<ListenTls>)>,
     peers: Option<Arc<PeerTls>>,
-    /// The validity of the files that are read only at startup.
+    /// The validity periods of the certificates that are read only at startup, each with its value of the metric label `file`.
     fixed: Vec<(&'static str, Validities)>,
     start: IntGaugeVec,
     expiry: IntGaugeVec,

@@ -63,7 +63,8 @@ const ABOVE_ZERO: [&str; 32] = [
     "self-profiling.push-interval",
 ];
 
-/// The smallest sizes with which a server can accept an ordinary profile. A smaller value has usually lost its unit.
+/// The minimum values of size settings. Below them, a server cannot accept an ordinary profile. A smaller value usually means that the
+/// operator forgot the unit, such as `MiB`.
 const SIZES_MIN: [(&str, ByteSize); 9] = [
     ("memory.limit", ByteSize(32 << 20)),
     ("server.request-bodies-bytes-max", ByteSize(16 << 10)),
@@ -172,8 +173,8 @@ fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
 }
 
 fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<()> {
-    // YAML can read an unquoted folder name as a number, such as `1.10` as `1.1`. Earlier releases used the changed spelling. Using the
-    // written one now would silently switch an existing installation to an empty folder, so refuse such names.
+    // Refuse an unquoted folder name that YAML reads as a number, such as `1.10`. Earlier Flamelake releases stored the data in `1.1` in
+    // that case. Using `1.10` now would silently switch an existing installation to an empty folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some((written, number)) = values.written_and_numeric_forms(key) {
             bail!(

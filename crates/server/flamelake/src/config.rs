@@ -84,7 +84,7 @@ flamelake_config::section! {
             pub storage: flamelake_object_storage::StorageConfig,
             /// The write path.
             pub distributor: flamelake_distributor::DistributorConfig,
-            /// The ingester and its head.
+            /// The ingester, which holds recent profiles in memory until it writes them to blocks.
             pub ingester: flamelake_ingester::IngesterConfig,
             /// The write-ahead log.
             pub journal: flamelake_journal::JournalConfig,
@@ -100,11 +100,11 @@ flamelake_config::section! {
             pub symbolizer: flamelake_debuginfo::SymbolizerConfig,
             /// The query API.
             pub querier: flamelake_querier::QuerierConfig,
-            /// Source code beside profiles.
+            /// Access to source code, which is shown next to profiles.
             pub vcs: flamelake_vcs::VcsConfig,
             /// Recording rules, which turn profiles into metrics.
             pub recording_rules: flamelake_recording_rules::RecordingRulesConfig,
-            /// Findings, which queriers look for by themselves.
+            /// The automatic search for findings, such as regressions and leaks.
             pub findings: flamelake_findings::FindingsConfig,
             /// Compaction and retention.
             pub compactor: flamelake_compactor::CompactorConfig,

@@ -23,8 +23,8 @@ pub(crate) struct Contribution {
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: PortRoutes,
-    /// The routes of the delete API and the admin API. They are on the same port as the field `operators`. If tokens are required, they are
-    /// also on the public port.
+    /// The routes of the delete API and the admin API. They are served on the admin port, or on the public port if there is no admin port.
+    /// If the server requires tokens, the public port always serves them too.
     pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
     pub(crate) members: PortRoutes,
@@ -34,7 +34,7 @@ pub(crate) struct Contribution {
 }
 
 impl Contribution {
-    /// Adds a task that runs until the token is cancelled.
+    /// Adds a background task. At shutdown, the `CancellationToken` that is passed to `work` is cancelled, and the task must then end.
     pub(crate) fn with_task<F: Future<Output = ()> + Send + 'static>(
         self,
         name: &'static str,

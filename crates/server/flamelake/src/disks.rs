@@ -59,7 +59,7 @@ impl Collector for Disks {
 
     fn collect(&self) -> Vec<MetricFamily> {
         for (what, folder) in &self.folders {
-            // This fails for a folder that does not exist yet, which is then left out.
+            // Reading the disk space fails if the folder does not exist yet. The gauges are then not set for that folder.
             for (gauge, bytes) in
                 [(&self.available, fs4::available_space(folder)), (&self.size, fs4::total_space(folder))]
             {

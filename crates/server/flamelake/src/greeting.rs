@@ -19,7 +19,8 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took
     let config = if settings.admin_listen_port == 0 { format!(" {url}/config") } else { String::new() };
     let ports = &listening.ports;
     info!(version = %BuildInfo::current(), url, ports, milliseconds = took.as_millis() as u64, "ready");
-    // Container runtimes merge both streams, and a collector of JSON logs cannot parse the text.
+    // With JSON logs, do not print the plain-text greeting. Container runtimes merge standard output and standard error, so the text would
+    // reach a log collector that expects JSON.
     if settings.telemetry.has_json_logs() {
         return;
     }

@@ -26,7 +26,8 @@ pub(crate) async fn remove(settings: &ServerSettings, clock: &SharedClock) {
     let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(u64::try_from(clock.unix_nanos()).unwrap_or(0));
     let folder = Path::new(&settings.storage.filesystem.dir).join(&settings.storage.prefix);
     let clean = move || {
-        // A single server also removes files with a time in the future, which occur after the clock was set back.
+        // A single server removes all unfinished files, because no other process is writing. That includes files dated in the future, which
+        // occur after the clock was set back.
         let before = if is_alone { now + WRITE_TIME_MAX } else { now.min(read_clock_of(&folder)?) - WRITE_TIME_MAX };
         SERVER_FOLDERS.iter().map(|name| remove_unfinished_files(&folder.join(name), before)).sum::<io::Result<u64>>()
     };

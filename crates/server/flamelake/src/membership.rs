@@ -50,7 +50,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
 pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     ensure!(
         !settings.has_peers() || settings.grpc_listen_port != 0,
-        "server.grpc-listen-port is 0: the other members could not reach this process"
+        "server.grpc-listen-port is 0, so other cluster members would be unable to reach this process: set a port number"
     );
     member_id(&settings.ring).map(drop)
 }
@@ -63,7 +63,7 @@ fn member_id(config: &RingConfig) -> anyhow::Result<MemberId> {
         "" => host_name()?,
         id => id.to_owned(),
     };
-    MemberId::parse(&id).map_err(|error| anyhow::anyhow!("{error}: set ring.instance-id"))
+    MemberId::parse(&id).map_err(|error| anyhow::anyhow!("invalid member id for this process: {error}: set ring.instance-id"))
 }
 
 fn address(settings: &ServerSettings) -> anyhow::Result<String> {

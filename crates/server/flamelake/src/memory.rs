@@ -15,7 +15,7 @@ use crate::target::Roles;
 const UNKNOWN_BYTES: u64 = 4 << 30;
 /// One sixteenth of the available memory is left to the kernel, for sockets, page tables and files that are being written.
 const KERNEL_RESERVE_DIVISOR: u64 = 16;
-/// The denominator of all shares.
+/// The memory limits of components are given as fractions of `memory.limit`. This is the denominator of these fractions.
 const PARTS: u64 = 64;
 /// Caches get a small share of the memory up to this size, because requests and merges need most of it. They get a larger share of any
 /// memory above it.
@@ -29,20 +29,22 @@ struct DerivedLimit {
 }
 
 enum Share {
-    /// A limit in bytes. The array has its share of `memory.limit` in 64ths, first with and then without an ingester in the process. The
-    /// second field is its maximum in bytes (0 = no maximum).
+    /// A limit in bytes. The array gives it in 64ths of `memory.limit`: `[8, 16]` means 8/64 in a process with an ingester, and 16/64 in
+    /// any other process. The second field is an upper bound in bytes (0 = no bound).
     Bytes([u64; 2], u64),
-    /// The size of a cache. The first array has its share of the memory up to [`BASE_BYTES`], and the second its share of the memory above
-    /// that. Shares are in 64ths, first with and then without an ingester in the process.
+    /// The size of a cache, which gets a larger fraction of a larger `memory.limit`. The first array applies to the memory up to
+    /// [`BASE_BYTES`], and the second to the rest. Each array has two numbers of 64ths: one for a process with an ingester, and one for any
+    /// other process.
     Growing([u64; 2], [u64; 2]),
-    /// A limit on a number of items. It is `memory.limit` divided by the first field, and at most the second field.
+    /// A limit on a number of items, such as concurrent queries. The first field is the bytes of `memory.limit` that are needed per item.
+    /// The second field is an upper bound on the number.
     Count(u64, u64),
 }
 
-/// The limits among which `memory.limit` is divided. The share for request bodies may overlap the others, because requests are refused when
-/// the process is short of memory. The other shares must add up to less than the whole.
+/// The settings among which `memory.limit` is divided. Without request bodies, their fractions must add up to less than the whole. Request
+/// bodies may exceed what is left, because requests are refused when the process is short of memory.
 ///
-/// Limits whose memory is already counted in one of these are in [`WITHIN_OTHERS`].
+/// [`WITHIN_OTHERS`] has the settings whose memory is already included in one of these.
 const SHARES: [DerivedLimit; 7] = [
     bytes("server.request-bodies-bytes-max", [16, 16], 0, |to, max| to.request_bodies_bytes_max = ByteSize(max)),
     bytes("ingester.head-bytes-max", [16, 16], 0, |to, max| to.ingester.head_bytes_max = ByteSize(max)),
@@ -61,10 +63,11 @@ const SHARES: [DerivedLimit; 7] = [
 ];
 
 const WITHIN_OTHERS: [DerivedLimit; 7] = [
-    // This memory is part of `ingester.head-bytes-max`. At the maximum of 512 MiB, the same rows take several GiB in the write-ahead log,
-    // which a restart must read.
+    // The memory of `ingester.flush-bytes` is part of `ingester.head-bytes-max`. It is capped at 512 MiB, because these rows take several
+    // GiB in the write-ahead log, and a restart must read all of that.
     bytes("ingester.flush-bytes", [2, 2], 512 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
-    // This limit is the size of the uploaded file, which is in memory during its conversion. Its sections may decompress to more.
+    // This limits the size of an uploaded symbol file, which is held in memory while it is converted. Compressed sections of the file can
+    // need more memory than that.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
         to.symbolizer.file_bytes_max = ByteSize(max)
     }),
@@ -77,7 +80,8 @@ const WITHIN_OTHERS: [DerivedLimit; 7] = [
     count("validation.max-profile-stacktrace-samples", 4 << 10, 1_000_000, |to, max| {
         to.limits.max_profile_stacktrace_samples = max as usize;
     }),
-    // Each query holds its partial results, and each block that is being read holds some pages.
+    // Allow one concurrent query per 32 MiB of memory, because each holds its partial results. Block reads are limited likewise, because
+    // each holds some pages of its block.
     count("querier.max-concurrent", 32 << 20, 32, |to, max| to.querier.max_concurrent = max as usize),
     count("store-gateway.blocks-concurrent-max", flamelake_store_gateway::BLOCK_READ_BYTES, 16, |to, max| {
         to.store_gateway.blocks_concurrent_max = max as usize;
@@ -116,7 +120,8 @@ fn catalog_share(runs: impl Fn(Role) -> bool) -> Share {
     Share::Bytes([2 + 6 * elsewhere; 2], 2 << 30)
 }
 
-/// The share of `querier.cache-bytes-max`. It is larger where no other role keeps rows or blocks in memory.
+/// Returns the fraction of `memory.limit` for `querier.cache-bytes-max`. It is larger if the process runs no ingester, store-gateway or
+/// compactor.
 fn querier_share(runs: impl Fn(Role) -> bool) -> Share {
     let is_alone = ![Role::Ingester, Role::StoreGateway, Role::Compactor].into_iter().any(runs);
     Share::Bytes([if is_alone { 16 } else { 4 }; 2], 1 << 30)
@@ -135,7 +140,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
         settings.memory_limit = ByteSize(round_down_to_mib(available - available / KERNEL_RESERVE_DIVISOR));
     }
     let limit = settings.memory_limit.0;
-    // Query results have no key of their own, so their limit follows the memory budget.
+    // The size limits of query results have no configuration key. They are derived from the memory limit that is set here.
     flamelake_runtime::memory::set_memory_limit_bytes(limit);
     // A process without an ingester has more memory for its other roles. Ignore an invalid `target` here, because another check refuses it.
     let roles = Roles::parse(&settings.target, true);
@@ -147,7 +152,8 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     if !values.is_given("querier.cache-bytes-max") {
         settings.querier.cache_bytes_max = ByteSize(querier_share(runs).of(limit, has_ingester));
     }
-    // The rate limit protects tenants from each other. A single tenant is limited by the memory for requests and recent rows.
+    // Without multitenancy, disable the ingestion rate limit by default, because it only protects tenants from each other. The memory
+    // limits for requests and recent rows still protect the server.
     if !settings.multitenancy_enabled && !values.is_given("distributor.ingestion-rate-limit-mb") {
         settings.limits.ingestion_rate_mb = 0.0;
     }

@@ -272,7 +272,7 @@ impl Offline {
         print(&format!("{text}version {}, {summary}\n", state.version))?;
         ensure!(
             damage.is_empty(),
-            "the catalog is damaged: a server repairs it by itself, or run `flamelake admin catalog rebuild {tenant}`"
+            "the catalog is damaged: let a server repair it automatically, or run `flamelake admin catalog rebuild {tenant}`"
         );
         ensure!(
             missing == 0,
@@ -324,7 +324,7 @@ impl Offline {
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
         let epochs = open_older_epochs(&logs, ingester, None).await?;
-        ensure!(!epochs.is_empty(), "ingester {ingester:?} has no log: `log list` lists the ingesters that have one");
+        ensure!(!epochs.is_empty(), "ingester {ingester:?} has no log: run `flamelake admin log list` to see which ingesters have a write-ahead log");
         let mut covered = Watermarks::default();
         print(&format!(
             "{:<26}  {:>10}  {:<30}  {:>8}  {:>12}  STATE\n",

@@ -27,7 +27,7 @@ use crate::starting::DeferredRoutes;
 /// How long requests in flight may continue after SIGTERM in a process without a querier. Pushes and calls from other members are retried
 /// elsewhere.
 const DRAIN: Duration = Duration::from_secs(5);
-/// The drain time if queries have no timeout.
+/// How long requests in flight may continue after SIGTERM in a querier whose `querier.timeout` is 0.
 const DRAIN_MAX: Duration = Duration::from_secs(120);
 
 /// The ports after they are bound, and before the roles serve on them.
@@ -37,7 +37,8 @@ pub(crate) struct Ports {
     clock: SharedClock,
     public: DeferredRoutes,
     admin: DeferredRoutes,
-    /// Bound but not served during startup, because other members call only processes that are in the ring. `None` without a ring.
+    /// The internal gRPC port, or `None` outside a cluster. It is bound at once but serves nothing during startup, because other members do
+    /// not call a process before it has joined.
     internal: Option<Server>,
     pub(crate) listening: ListenAddresses,
 }
@@ -174,7 +175,8 @@ fn config(process: &Process) -> anyhow::Result<ServerConfig> {
     })
 }
 
-/// A querier drains for as long as a query may take. Other processes drain only briefly.
+/// Returns how long requests in flight may continue at shutdown. For a querier, that is as long as a query may take. Other processes wait
+/// only briefly.
 fn drain_time(process: &Process) -> Duration {
     match process.settings.querier.timeout {
         _ if !process.roles.has(Role::Querier) => DRAIN,

@@ -20,8 +20,8 @@ struct BudgetMetrics {
     updating: std::sync::Mutex<()>,
 }
 
-/// Installs the budget. Queries may hold five eighths of `memory.limit`. They stop growing when the process uses 13/16 of it, before pushes
-/// are refused at 14/16.
+/// Installs the memory budget for queries. Together they may hold 5/8 of `memory.limit`. They also get no more memory once the whole
+/// process uses 13/16 of the limit. Queries are thus held back before pushes are refused, which happens at 14/16.
 pub(crate) fn install(process: &Process) {
     let limit = process.settings.memory_limit.0;
     let budget =

@@ -9,11 +9,12 @@ use crate::config::ServerSettings;
 
 /// The write-ahead log gets `1 / LOG_SHARE` of `compactor.retention-size`.
 const LOG_SHARE: u64 = 32;
-/// The minimum size limit of the write-ahead log, because a smaller log fills up during a flush. This minimum never exceeds `1 /
-/// SMALL_LOG_SHARE` of `compactor.retention-size`.
+/// The write-ahead log gets at least this many bytes, because a smaller log would fill up during a flush. If `compactor.retention-size` is
+/// very small, the log gets only `1 / SMALL_LOG_SHARE` of it instead.
 const SMALL_LOG_BYTES: u64 = 64 << 20;
 const SMALL_LOG_SHARE: u64 = 6;
-/// During a flush, the rows of the log are stored twice.
+/// The space to reserve for the write-ahead log, as a multiple of its size limit. During a flush, its rows are stored twice: in the log and
+/// in the new blocks.
 const LOG_COPIES: u64 = 2;
 /// The minimum number of files into which the write-ahead log is divided, because it frees space only in whole files.
 const LOG_FILES: u64 = 8;

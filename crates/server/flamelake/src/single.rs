@@ -1,7 +1,8 @@
-//! A server without etcd is the only one on its bucket, and reads every log that earlier servers have left
-//! (docs/design/log.md#a-single-server).
+//! Ensures that a server without etcd is the only one that uses its storage (docs/design/log.md#a-single-server). It also takes over every
+//! write-ahead log that earlier servers have left.
 //!
-//! In a folder, a lock refuses a second server. In a remote bucket, the server that started last wins, and the earlier one stops answering.
+//! If the storage is a folder, a lock keeps a second server from starting. If it is a remote bucket, the server that started last takes
+//! over, and the earlier one stops answering.
 
 mod record;
 mod disk;
@@ -26,7 +27,7 @@ use crate::config::ServerSettings;
 
 /// The logs and the claim on the bucket that a single server acquires before its ingester starts.
 pub(crate) struct Takeover {
-    /// The current location of logs and all earlier ones.
+    /// Gives access to the write-ahead logs at the current `log.url`, and to those that earlier servers have left in other locations.
     pub(crate) logs: Arc<dyn LogStore>,
     pub(crate) ownership: Arc<Ownership>,
     /// The folder of this server's write-ahead log. `None` if the log is in the same folder or bucket as the blocks.
@@ -83,8 +84,8 @@ impl Takeover {
 
     /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.
     pub(crate) async fn complete(self, ingester: &Ingester, name: &str) -> anyhow::Result<()> {
-        // A server that takes over the bucket closes all logs that exist at that time. If that happened before this server's log existed,
-        // this server would not notice. So check again that it still owns the bucket.
+        // Check again that this server still owns the bucket. A server normally notices that it was replaced because the new server closes
+        // its write-ahead log. That does not work if the takeover happened before this server's log existed.
         self.ownership.confirm().await?;
         ingester
             .take_over_other_logs(name)
@@ -94,7 +95,7 @@ impl Takeover {
             match ingester.flush(None).await {
                 Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,
                 Err(error) => {
-                    warn!(%error, "cannot flush the write-ahead log from an earlier log.url, so it is still needed: keep its folder")
+                    warn!(%error, "cannot write the profiles from the write-ahead log at the previous log.url into blocks: do not delete that log's folder")
                 }
             }
         }
@@ -102,7 +103,8 @@ impl Takeover {
     }
 }
 
-/// Abandons the logs on the disks that the last server used, and returns their folders.
+/// Gives up the write-ahead logs that the last server left on separate disks, so that a new server can start without them. Returns the
+/// folders of these logs.
 pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {

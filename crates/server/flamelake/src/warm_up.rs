@@ -58,14 +58,15 @@ impl Owners {
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 
-    /// Whether the process with the id `own` is one of the store-gateways that own blocks. If the ring has no store-gateway, this process
-    /// runs alone and owns every block.
+    /// Whether blocks are assigned to the process with the id `own`. That is true if it is a usable store-gateway of the cluster. It is
+    /// also true if none is listed, because the process then runs alone.
     fn include(&self, own: &MemberId) -> bool {
         self.0.is_empty() || self.0.contains_key(own)
     }
 
-    /// Whether the store-gateway `own` may now be responsible for blocks that it did not have with the earlier owners, `before`. A newly
-    /// joined store-gateway gives `own` no blocks, because it only takes blocks away from the others.
+    /// Whether the store-gateway `own` may have been assigned new blocks since the set of store-gateways was `before`. That happens if
+    /// `own` has just joined, or if another store-gateway has left or changed its ring tokens. Another store-gateway that joins only takes
+    /// blocks away.
     fn give_more_to(&self, own: &MemberId, before: Option<&Self>) -> bool {
         let has_left = |(id, tokens): (&MemberId, &Vec<u32>)| id != own && self.0.get(id) != Some(tokens);
         self.include(own) && before.is_none_or(|before| !before.include(own) || before.0.iter().any(has_left))

@@ -1,5 +1,5 @@
-//! Stores the directory of tenants and tokens as numbered changes. Changes are never deleted, so numbers are never reused, and the changes
-//! serve as the audit trail.
+//! Stores the tenants and tokens as a sequence of numbered changes. Changes are never deleted. So their numbers are never reused, and they
+//! also serve as the audit trail.
 
 use flamelake_api::roles::inquiry::to_json;
 use flamelake_block::meta::{add_checksum_to_json, has_valid_checksum};
@@ -99,7 +99,8 @@ pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool,
         .put_if_absent(&key(change.version), add_checksum_to_json(&to_json(change)).into())
         .await
         .map_err(to_status)?;
-    // Read the change back instead of trusting the put. If the response was lost, the retry reports that the key already exists.
+    // Read the change back to find out who wrote it. "Already exists" does not prove that another writer was first: this write may have
+    // succeeded, lost its response, and been retried.
     Ok(read(bucket, change.version).await?.id == change.id)
 }
 

@@ -50,10 +50,10 @@ impl TenantDirectoryCopy {
         TenantSettings(self.records.tenants.get(tenant.as_str()).cloned().unwrap_or_default())
     }
 
-    /// Whether the tenant's data was erased after `settings`, an earlier copy of its record, was taken.
-    pub fn was_erased_since(&self, tenant: &TenantId, settings: &TenantSettings) -> bool {
+    /// Whether the tenant's data was erased after `earlier_settings` was read.
+    pub fn was_erased_since(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
         let now = self.tenant_settings(tenant);
-        now.is_erased() || now.life_number() != settings.life_number()
+        now.is_erased() || now.life_number() != earlier_settings.life_number()
     }
 
     /// Whether any unrevoked token lists the tenant.
@@ -72,15 +72,15 @@ impl TenantDirectoryCopy {
         (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
     }
 
-    /// Whether `key` is the object key of a change to the tenants and tokens that is newer than this copy.
-    pub fn is_key_of_later_change(&self, key: &str) -> bool {
-        changes::version_of(key).is_some_and(|version| version > self.version)
+    /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
+    pub fn is_key_of_later_change(&self, object_key: &str) -> bool {
+        changes::version_of(object_key).is_some_and(|version| version > self.version)
     }
 
-    /// Whether `key` is the object key of a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a
-    /// newer change.
-    pub fn is_key_of_needed_change(&self, key: &str) -> bool {
-        changes::version_of(key).is_some_and(|version| version >= self.first_version)
+    /// Whether `object_key` names a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a newer
+    /// change.
+    pub fn is_key_of_needed_change(&self, object_key: &str) -> bool {
+        changes::version_of(object_key).is_some_and(|version| version >= self.first_version)
     }
 
     /// Whether `later` is the same copy of the tenants and tokens, or was derived from this one by further changes. `later` must have been
@@ -91,8 +91,8 @@ impl TenantDirectoryCopy {
             return Ok(self.version == 0);
         }
         match changes::read(bucket, self.version).await {
-            // The change is lost, and yet `later` could be read, so a repair must have happened. A repair starts from the tenants and
-            // tokens in the servers' memory, so `later` still derives from this copy.
+            // The stored change that produced this copy is missing or damaged. `later` could still be read, so the list must have been
+            // repaired. A repair starts from the tenants and tokens in the servers' memory, so `later` still derives from this copy.
             Err(error) if error.code == ErrorCode::DataLoss => Ok(true),
             read => Ok(read?.id == self.id),
         }
@@ -118,11 +118,11 @@ impl TenantDirectoryCopy {
 
     /// Records that the tenant with this name and life number has been erased, unless that is already recorded. The life number counts the
     /// earlier tenants with the same name.
-    pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life: u64) {
+    pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life_number: u64) {
         let known = self.tenant_settings(tenant);
-        if known.life_number() < life || (known.life_number() == life && !known.is_erased()) {
+        if known.life_number() < life_number || (known.life_number() == life_number && !known.is_erased()) {
             self.drop_tokens_of(tenant);
-            let record = TenantRecord { life, state: TenantState::Removed, ..TenantRecord::default() };
+            let record = TenantRecord { life: life_number, state: TenantState::Removed, ..TenantRecord::default() };
             self.records.tenants.insert(tenant.to_string(), record);
         }
     }
@@ -139,7 +139,7 @@ impl TenantDirectoryCopy {
 
     /// Replaces the tenants and tokens in `bucket` with those of this copy. No server may be using the bucket.
     #[boxed]
-    pub async fn write_to_bucket(&self, bucket: &Bucket, clock: &SharedClock, action: &str) -> Result<(), StatusError> {
+    pub async fn write_to_bucket(&self, bucket: &Bucket, clock: &SharedClock, audit_text: &str) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_records(self) {
             return stored.write_version_marker(bucket).await;
@@ -151,7 +151,7 @@ impl TenantDirectoryCopy {
             ..Change::default()
         };
         let directory = TenantDirectory::without_server(bucket, clock)?;
-        match directory.append(RESTORE_AUTHOR, action, change).await? {
+        match directory.append(RESTORE_AUTHOR, audit_text, change).await? {
             true => directory.write_version_marker().await,
             false => Err(StatusError::unavailable(
                 "a server or another restore is changing the tenants and tokens: stop it, and try again",

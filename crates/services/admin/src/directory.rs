@@ -24,12 +24,12 @@ use crate::visits::AccessTracker;
 
 /// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
-/// A full snapshot of the tenants and tokens is stored after this many changes. If the number of records divided by [`RECORDS_PER_CHANGE`]
-/// is higher, that number of changes applies instead.
+/// The minimum number of changes between two full snapshots of the tenants and tokens. A large list waits for one change per
+/// [`RECORDS_PER_CHANGE`] records instead. For example, 3,200 records get a snapshot every 200 changes.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
-/// If a change follows another within this time, a background task updates the version marker (the object with the newest version number)
-/// later. Some object stores allow only one overwrite of a key per second.
+/// The minimum time between two immediate writes of the version marker, which is the object that holds the newest version number. Some
+/// object stores allow only one overwrite of a key per second. After a quicker change, a background task writes the marker later.
 const MARKER_PAUSE_MS: i64 = 2000;
 /// The wildcard for all tenants in a token. Earlier releases also accepted it as a tenant name.
 pub(crate) const ALL_TENANTS: &str = "*";
@@ -107,10 +107,10 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
 
 impl TenantDirectory {
     /// Creates an empty list of tenants and tokens. It refuses all tenants until it has been loaded from the bucket. With
-    /// `requires_creation`, it also refuses every tenant that an operator has not created.
-    pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
+    /// `require_created_tenants`, it also refuses every tenant that an operator has not created.
+    pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, require_created_tenants: bool) -> Arc<Self> {
         let (state, visits, writing, is_marker_due) = Default::default();
-        Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_marker_due })
+        Arc::new(Self { bucket, clock, limits, requires_creation: require_created_tenants, state, visits, writing, is_marker_due })
     }
 
     /// Creates the list of tenants and tokens for a command that runs without a server. Such a command reads or changes records, but does
@@ -126,7 +126,8 @@ impl TenantDirectory {
         self.state_of(tenant) == Ok(TenantState::Active)
     }
 
-    /// Whether a compactor may change a tenant's blocks. That requires an up-to-date retention, so that no data is deleted by mistake.
+    /// Whether a compactor may change the tenant's blocks. It may not while the tenant is being erased. It also may not if the tenants'
+    /// settings could be outdated, because an old retention could delete data by mistake.
     pub fn may_compact(&self, tenant: &TenantId) -> bool {
         self.state_of(tenant).is_ok_and(|state| state < TenantState::Erasing) && !self.state.read().is_unconfirmed
     }
@@ -199,12 +200,12 @@ impl TenantDirectory {
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
-        // Go in reverse order of names. The records of erased earlier tenants (such as `acme@0`) are then applied before the current record
-        // (`acme`).
+        // Apply the records in reverse order of their names, so that `acme@0` comes before `acme`. The first describes an erased earlier
+        // tenant with that name, and is needed to number the current tenant below.
         for (name, mut record) in records.tenants.into_iter().rev() {
             if let Ok(tenant) = TenantId::parse(&name) {
-                // Release 0.2.0 drops the field `life` (the number of earlier tenants with this name) when it rewrites a record. Recover
-                // the number from the records of those erased tenants.
+                // The field `life` counts the earlier tenants that had this name. Flamelake 0.2.0 drops it when it rewrites a record, so
+                // recompute it from the records of those erased tenants.
                 record.life = record.life.max(state.records.find_unused_life(&name));
                 self.limits
                     .lives()
@@ -325,7 +326,8 @@ fn draft(
     if records.tenants.is_empty() && records.tokens.is_empty() {
         return Ok(None);
     }
-    // When the name of an erased tenant is reused, keep the old record under another key, as proof that this tenant was erased.
+    // If a new tenant takes the name of an erased one, move the erased tenant's record to a key such as `acme@0`. It remains there as proof
+    // of the erasure.
     let receipts = Vec::from_iter(records.tenants.iter().filter_map(|(name, record)| {
         let ended = tenants.get(name).filter(|before| before.life < record.life)?;
         Some((Records::receipt_key(name, ended.life), TenantRecord { state: TenantState::Removed, ..ended.clone() }))

@@ -171,7 +171,7 @@ impl AdminService {
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!(
-                "cannot erase the tenant {tenant} yet: this cluster member still has rows of that tenant in memory, or has not seen its removal"
+                "cannot erase the tenant {tenant} yet: this cluster member still has rows of that tenant in memory, or does not know yet that the tenant was removed"
             )));
         }
         self.deps.catalog.forget_tenant(tenant);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TenantRecord {
-    /// How many earlier tenants had the same name. The record of a removed tenant keeps its number.
+    /// The number of earlier tenants that had the same name. It increases when the name is reused, not when the tenant is removed.
     #[serde(default)]
     pub(crate) life: u64,
     pub(crate) state: TenantState,
@@ -17,7 +17,8 @@ pub(crate) struct TenantRecord {
     pub(crate) title: String,
     /// The limits that were set through the admin API, as text, by their short names.
     pub(crate) limits: BTreeMap<String, String>,
-    /// The progress of the tenant's removal. After the tenant's data has been erased, this field remains as proof of the erasure.
+    /// The progress of the tenant's removal, or `None` if no removal was requested. The value is kept after the tenant's data has been
+    /// erased, as proof of the erasure.
     pub(crate) removal: Option<Removal>,
     /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key such as `acme@1` is a tenant's name and the
     /// number of earlier tenants with that name.
@@ -63,7 +64,8 @@ pub(crate) struct TokenRecord {
     pub(crate) created_at_ms: i64,
     pub(crate) expires_at_ms: Option<i64>,
     pub(crate) revoked_at_ms: Option<i64>,
-    /// Whether the token is known to have been created by an operator. Releases up to 0.3.0 do not write this field.
+    /// True if an operator created the token. False if a customer created it, or if its creator is unknown, because Flamelake 0.3.0 and
+    /// earlier did not write this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_of_operator: bool,
     /// How many times customers changed the token's expiry, on the most recent day with such a change.

@@ -98,8 +98,8 @@ impl AdminService {
     /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
-        // The name could have been given to a new tenant meanwhile. The request `Forget` fails in that case. It is sent after the listing,
-        // so if it succeeds, all listed keys belong to the erased tenant.
+        // Make sure that the name was not given to a new tenant in the meantime, whose objects must not be deleted. The request `Forget`
+        // fails in that case. If it succeeds after the listing, all listed objects belong to the erased tenant.
         self.deps.directory.refresh().await?;
         self.require_of_members(MemberRequest::Forget(tenant.to_string())).await?;
         // Delete the blocks first. If the catalog went first, it would look lost, and a repair would rebuild it from the remaining blocks.
@@ -123,8 +123,8 @@ impl AdminService {
                 token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())
             };
             let mut token = token.as_ref().filter(names_it)?.clone();
-            // Earlier releases allowed a tenant named `*`. Remove it from the token too, because as the only entry left it would mean all
-            // tenants.
+            // Also remove the entry `*` from the token's list of tenants. Earlier Flamelake releases allowed a tenant with that name. If it
+            // became the only entry, the token would grant access to all tenants.
             token.tenants.retain(|own| own != tenant.as_str() && own != ALL_TENANTS);
             Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
         };

@@ -21,7 +21,7 @@ use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
 use crate::usage::RestoredProfilesRecorder;
 
-/// The time that a server is assumed to need at most to read the tenants and tokens from the bucket.
+/// An assumed upper bound on how long a server takes to read the tenants and tokens from the bucket.
 const READING_TIME: Duration = Duration::from_secs(2);
 
 /// The tenants and tokens of the storage into which profiles are being restored.
@@ -38,8 +38,8 @@ pub struct RestoreTargetDirectory {
 pub struct RestoreAdmissionRequest<'a> {
     /// The tenant that receives the profiles.
     pub target: &'a TenantId,
-    /// The target tenant's settings when the restore was planned. The request fails if the tenant's state has changed since, or if its name
-    /// now belongs to a new tenant.
+    /// The settings that the target tenant had when the restore was planned. The request fails if the tenant was suspended, resumed or
+    /// removed in the meantime, or if a new tenant has taken its name.
     pub seen: &'a TenantSettings,
     /// The tenant that the snapshot was taken from.
     pub source: &'a TenantLife,
@@ -78,19 +78,19 @@ impl RestoreTargetDirectory {
     #[boxed]
     pub async fn prepare_target_tenant(
         &self,
-        admission: &RestoreAdmissionRequest<'_>,
+        request: &RestoreAdmissionRequest<'_>,
     ) -> Result<TenantSettings, StatusError> {
-        let target = admission.target;
+        let target = request.target;
         if target.as_str() == ALL_TENANTS {
-            return Err(StatusError::invalid_argument("* cannot be the name of a tenant: choose another with --as"));
+            return Err(StatusError::invalid_argument("* cannot be the name of a tenant: choose another name with --as"));
         }
         let decide =
-            |state: &State| Ok(one_tenant(target, admission.apply(state.records.tenants.get(target.as_str()))?));
-        self.directory.change(RESTORE_AUTHOR, &format!("tenant {target}: {}", admission.action), &decide).await?;
+            |state: &State| Ok(one_tenant(target, request.apply(state.records.tenants.get(target.as_str()))?));
+        self.directory.change(RESTORE_AUTHOR, &format!("tenant {target}: {}", request.action), &decide).await?;
         self.directory.write_version_marker().await?;
 
         let record = self.directory.find_tenant(target).unwrap_or_default();
-        let seen = &admission.seen.0;
+        let seen = &request.seen.0;
         if record.life != seen.life || record.limits != seen.limits {
             self.changed_at_ms.store(self.directory.now_ms(), Ordering::Relaxed);
         }
@@ -119,7 +119,8 @@ impl RestoreTargetDirectory {
         self.directory.clock.sleep((POLL_INTERVAL + READING_TIME).saturating_sub(age)).await;
     }
 
-    /// Returns a [`RestoredProfilesRecorder`], which keeps restored profiles out of the target's bill.
+    /// Returns a [`RestoredProfilesRecorder`] for the tenant `target`. It records which profiles were restored, so that they are not billed
+    /// as newly pushed profiles.
     pub fn new_restored_profiles_recorder(
         &self,
         target: TenantLife,

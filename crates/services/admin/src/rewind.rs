@@ -38,8 +38,8 @@ impl TenantDirectoryRollback<'_> {
             let record = if name == tenant.as_str() {
                 self.rewind_tenant(&tenant, now, &mut notes)
             } else {
-                // This is the final record of an erased tenant whose name was reused. Leave it out if the restore undoes that erasure.
-                // Otherwise the restored tenant would be numbered as its own successor.
+                // This record, such as `acme@0`, says that a tenant was erased and its name was reused. Leave it out if the restore undoes
+                // that erasure. Otherwise the restored tenant would be treated as a new, later tenant with the same name.
                 let is_undone = self.is_undone(&tenant) && number >= self.then.tenant_settings(&tenant).life_number();
                 (!is_undone).then(|| now.clone())
             };

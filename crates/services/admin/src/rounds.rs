@@ -152,8 +152,8 @@ impl AdminService {
         let mut counted = BTreeSet::new();
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
-            // When a new day begins, delete the saved usage counters that are too old. Measure their age from the day that was current
-            // before. After a long outage, the other compactors then still have a day to count them.
+            // When a new day begins, delete the saved usage counters that are too old. Measure their age from the day of the previous
+            // check, not from today. After a long outage, this gives the other compactors one more day to count them.
             if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
                 counted.clear();
                 self.record_outcome("meters", self.delete_old_meters(before).await);
@@ -164,8 +164,8 @@ impl AdminService {
     }
 
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
-        // If a retention is set through the admin API, the catalog must get a format that older releases refuse, because they would ignore
-        // that retention. Release 0.2.0 skipped this step, so do it now.
+        // If the tenant's retention is set through the admin API, upgrade the format of its catalog. Older Flamelake releases would ignore
+        // that retention, and the new format makes them refuse the catalog. This is repeated daily because Flamelake 0.2.0 did not do it.
         self.record_outcome(
             "directory",
             self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),

@@ -16,7 +16,8 @@ use prometheus::Registry;
 use crate::directory::TenantDirectory;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
-/// The cached sum of the usage counters that were saved for one day. The list has the key and modification time of each object in the sum.
+/// A cached sum of all usage counters that processes saved for one day. The first field lists the objects that were added up, each with its
+/// key and modification time.
 type MeterSum = (Vec<(String, i64)>, Arc<DailyUsage>);
 
 /// The dependencies of [`AdminService`].

@@ -46,17 +46,16 @@ impl TenantSettings {
         self.0.limits.get("retention_period").map(String::as_str)
     }
 
-    /// How long the tenant's profiles are kept in any form. `None` if they are kept for ever, or if the servers' configuration sets the
-    /// retention.
+    /// How long the tenant's data is kept, as single profiles or as hourly sums. `None` if it is kept for ever, or if the retention was not
+    /// set through the admin API.
     pub fn retention(&self) -> Option<Duration> {
         parse_duration(self.retention_text()?).filter(|period| !period.is_zero())?;
         TenantLimits::RETENTION_LIMIT_NAMES.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
     }
 
-    /// Returns the record of a restore into this tenant from the source tenant `life` (a name with its life number), if there was such a
-    /// restore.
-    pub fn find_restore_origin(&self, life: &TenantLife) -> Option<&RestoreOrigin> {
-        self.0.origins.get(&life.to_string())
+    /// Returns the record of a restore from `source_tenant` into this tenant, or `None` if there was no such restore.
+    pub fn find_restore_origin(&self, source_tenant: &TenantLife) -> Option<&RestoreOrigin> {
+        self.0.origins.get(&source_tenant.to_string())
     }
 
     /// Lists the tenants whose profiles were restored into this tenant.

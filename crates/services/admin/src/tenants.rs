@@ -158,7 +158,7 @@ impl AdminService {
         let creates = writing != PutMode::Patch;
         if creates && tenant.as_str() == ALL_TENANTS {
             return Err(StatusError::invalid_argument(
-                "* cannot be the name of a tenant, because it stands for all tenants in tokens. To set a limit for all, change its default",
+                "* cannot be the name of a tenant, because it stands for all tenants in a token's list of tenants. To set a limit for all tenants, change the limit's default in the configuration",
             ));
         }
         if patch.title.as_ref().is_some_and(|title| title.len() > TITLE_BYTES_MAX) {
@@ -188,8 +188,8 @@ impl AdminService {
             );
         }
         if creates && self.deps.directory.state_of(tenant) == Ok(TenantState::Removed) {
-            // First make all cluster members load the newest tenants. A member that has not seen the erasure finish would attribute the new
-            // tenant's pushes to the erased tenant.
+            // The name of an erased tenant is being reused. First make all cluster members load the newest list of tenants. A member with
+            // an old list would attribute the new tenant's pushes to the erased tenant.
             self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
         let edit = |record: &mut TenantRecord| {
@@ -223,7 +223,8 @@ impl AdminService {
         let action = Vec::from_iter(words.chain(set)).join(" ");
         self.change_tenant(by, &action, tenant, &edit).await?;
         if sets_retention {
-            // Only log a failure: the change is already stored, and the tenant's next commit or daily count repeats this step.
+            // If upgrading the catalog's format fails, only log the error. The new retention is already stored, and the upgrade is tried
+            // again at the tenant's next catalog commit or daily usage count.
             self.record_outcome(
                 "directory",
                 self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),

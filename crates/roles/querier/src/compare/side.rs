@@ -33,7 +33,7 @@ use crate::service::Caller;
 /// memory reads one at a time.
 const ROWS_AT_ONCE: usize = 6;
 
-/// Reads the baseline or the candidate of a comparison, and holds what has been read so far.
+/// Reads the profiles of the baseline or of the candidate in a comparison. It also holds the totals and notes that were collected so far.
 pub(super) struct SideReader<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
@@ -46,7 +46,8 @@ pub(super) struct SideReader<'a> {
     pub(super) reading: Option<Reading>,
     pub(super) notes: Vec<Note>,
     selection: ResolvedSelection<'a>,
-    /// The weighted sum of the selected profiles, before any filter on samples.
+    /// The total of the selected profiles, with each time range weighted by its seconds or by its number of profiles. Filters on samples
+    /// are not applied to it.
     value: f64,
     /// Whether only some samples of each profile are selected, by a stack filter or by a selector on span or trace ids.
     is_part: bool,
@@ -55,10 +56,10 @@ pub(super) struct SideReader<'a> {
     processes: BTreeMap<u64, ProcessCost>,
     /// When the first and the last profile of each process began.
     process_times: BTreeMap<u64, (i64, i64)>,
-    /// The periods that have profiles, each as `(start of the first profile, start of the last profile, duration that they represent)`. All
-    /// are in milliseconds.
+    /// The periods that have profiles. Each entry has the start of the first profile, the start of the last profile, and the length of time
+    /// that the profiles stand for. All are in milliseconds.
     spans: Vec<(i64, i64, i64)>,
-    /// The memory charge for the complete call trees of this side.
+    /// The query memory that is reserved for the complete call trees of the baseline or the candidate.
     charge: MemoryReservation,
 }
 
@@ -101,8 +102,8 @@ impl<'a> SideReader<'a> {
                 side.selection.reweigh(|_| 1.0);
                 side.value = total.sum as f64;
             }
-            // Drop the note that profiles cover only part of the range. A version seldom runs for the whole range, and its rate already
-            // refers to the time in which it ran.
+            // Drop the note which says that profiles cover only part of the range. A compared version of a service seldom runs for the
+            // whole range, and its rate is computed only over the time in which it ran.
             side.notes = notes.into_iter().filter(|note| note.kind != "partial_coverage").collect();
             side.unit = unit;
             side.reading = Some(total).filter(|total| total.profiles > 0);
@@ -128,7 +129,8 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // Weight each time range as `join_reports` does, so that the call trees add up to the total that it computes over all ranges.
+        // The call trees must add up to the total that `join_reports` computes over all time ranges. So weight each range in the same way:
+        // by its seconds for a rate, or by its number of profiles for an average.
         let weight = if total.measure == Measure::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);
@@ -173,8 +175,8 @@ impl<'a> SideReader<'a> {
         }
     }
 
-    /// Reads the complete call trees of the baseline or the candidate, each with its weight. Also returns the totals and processes that
-    /// `read_coverage` has found.
+    /// Reads the complete call trees of the baseline or the candidate, each with the factor by which its values must be multiplied. Also
+    /// returns the total cost and the cost per process, which `read_coverage` has read earlier.
     pub(super) async fn read_whole(&mut self) -> Result<(ComparedProfileTotals, Vec<(TreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side =
@@ -244,7 +246,8 @@ impl<'a> SideReader<'a> {
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for fingerprint in chosen {
-            // Widen the range to whole days, so that the query can use the longest precomputed sums (rollups).
+            // Widen the process's time range to whole days. Blocks have precomputed sums per day, which the query can then read instead of
+            // single profiles.
             let (first_ms, last_ms) = self.process_times[&fingerprint];
             let from_ms = first_ms.div_euclid(DAY_MS) * DAY_MS;
             let to_ms = (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1;
@@ -253,8 +256,10 @@ impl<'a> SideReader<'a> {
         self.add_rows(table, row, &rows).await
     }
 
-    /// Adds rows to the comparison table. Each entry of `rows` has the profiles to read, and the milliseconds for which their processes
-    /// ran. The values are not scaled by profile weights, because the noise estimate needs the actual number of samples.
+    /// Adds one row per time slice or process to the comparison table. Each entry of `rows` has the profiles to read, and for how many
+    /// milliseconds their processes ran.
+    ///
+    /// The values are plain sums and are not converted to rates. Estimating the sampling noise requires the actual number of samples.
     async fn add_rows(
         &mut self,
         mut table: ComparisonTable,

@@ -3,11 +3,11 @@
 use flamelake_analysis::compare::TIME_SLICES_MAX;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
-/// Returns the inclusive time ranges of the slices that have profiles. The slice length is the shortest round duration, such as one hour,
-/// that gives at most [`TIME_SLICES_MAX`] such slices. Slices of round length can be answered from the precomputed sums in blocks.
+/// Cuts `spans`, the periods that have profiles, into time slices of equal length. Returns the inclusive range of each slice.
 ///
-/// `spans` are the periods that have profiles. The gaps between them do not count, so that short benchmark runs on different days still get
-/// one slice per profile.
+/// The length is the shortest round duration, such as one hour, that gives at most [`TIME_SLICES_MAX`] slices. Round lengths let queries
+/// use the precomputed sums in blocks. Slices without profiles do not count, so short benchmark runs on different days still get one slice
+/// per profile.
 pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     spans.sort_unstable();
     let cut = |step_ms: i64| {
@@ -22,7 +22,8 @@ pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
         Some(steps.into_iter().map(|step| (step * step_ms, (step + 1) * step_ms - 1)).collect())
     };
     let short = [1000, MINUTE_MS].into_iter().flat_map(|unit| [1, 2, 5, 10, 15, 30].map(|count| count * unit));
-    // There is no step of 12 hours, because whole days can be answered from precomputed sums without reading single profiles.
+    // The slice lengths skip 12 hours and go from 6 hours to one day. Slices of whole days are cheaper, because blocks have precomputed
+    // sums per day.
     let long = [1, 2, 3, 6].map(|hours| hours * HOUR_MS).into_iter().chain((0..24).map(|shift| DAY_MS << shift));
     [1, 3, 10, 30, 100, 300].into_iter().chain(short).chain(long).find_map(cut).unwrap_or_default()
 }

@@ -5,7 +5,8 @@ use flamelake_model::{StatusError, TimestampMs};
 
 /// The maximum number of points in a grid.
 const POINTS_MAX: i128 = 11_000;
-/// The maximum number of values in one response. A function's self value and total at one point count as one value.
+/// The maximum number of values in one response. A function's cost with and without its callees at one point in time counts as a single
+/// value.
 const VALUES_MAX: usize = 2_000_000;
 
 /// The timestamps `start, start + step, …`.
@@ -36,7 +37,8 @@ impl Grid {
         (0..self.points as i64).map(|at| self.start + at * self.step_ms).collect()
     }
 
-    /// Converts sparse values to one value per point, with 0 for gaps. Values outside of the grid are dropped.
+    /// Returns one value for each timestamp of the grid, taken from `points`. Timestamps without a point get 0, and points outside the grid
+    /// are dropped.
     pub(crate) fn dense(&self, points: impl Iterator<Item = (TimestampMs, i64)>) -> Vec<i64> {
         let mut values = vec![0_i64; self.points];
         for (at, value) in points {

@@ -18,7 +18,7 @@ use crate::check::FunctionSeriesInput;
 use crate::selection::SelfValueOwner;
 use crate::service::Caller;
 
-/// The time series of the costliest functions, and the totals to compare them with.
+/// The time series of the costliest functions, together with the total cost of all functions.
 #[derive(Clone, Debug)]
 pub(crate) struct TopFunctions {
     /// The validated query.
@@ -29,8 +29,8 @@ pub(crate) struct TopFunctions {
     pub(crate) totals: Vec<FunctionTotals>,
     /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
-    /// The milliseconds to add to the time of each point. It is 1 if the range has hourly sums, because the points are then read 1 ms
-    /// early, and otherwise 0. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
+    /// The milliseconds to add to the timestamp of each point: 0 or 1. It is 1 if old profiles in the range are stored as one sum per hour,
+    /// because the query then starts 1 ms early. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
     pub(crate) shift_ms: i64,
 }
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 use flamelake_api::roles::ClusterMemberHandle;
 use flamelake_model::query::QueryStats;
 
-/// The interval at which the recorded counts of queries and work are halved, so that old traffic is forgotten.
+/// How often the recorded numbers of queries and of rows read are halved, so that old queries stop affecting the choice of store-gateway.
 const HALF_LIFE: Duration = Duration::from_secs(60);
 /// A block with more recent queries than this is popular, and may be read by further store-gateways. The threshold is above what loading
 /// one web page needs, because each copy of a block costs memory and bucket requests.
 const POPULAR_ABOVE: u32 = 16;
-/// A frequently queried block is normally read by the store-gateway that the ring assigns to it. Another one takes over only if the first
-/// has recently read at least this many times as many rows.
+/// The load ratio at which a frequently queried block moves from its usual store-gateway to another one. With 2, the usual one must
+/// recently have read at least twice as many rows as the other.
 const IMBALANCE: u64 = 2;
 /// The fixed cost of querying a block, expressed as a number of rows.
 const BLOCK_WORK: u64 = 1000;
@@ -21,8 +21,8 @@ const BLOCK_WORK: u64 = 1000;
 const BLOCKS_MAX: usize = 32_768;
 /// How long a silent store-gateway is the last choice, so that not every query waits for it.
 const AVOID_FOR: Duration = Duration::from_secs(5);
-/// A slow call may be duplicated to another store-gateway once per this interval. Up to [`REPEATS_SAVED_MAX`] unused duplicates can be
-/// saved for later.
+/// Limits how often the querier repeats a slow call on a second store-gateway. It earns one permit per interval, and can save up to
+/// [`REPEATS_SAVED_MAX`] permits.
 const REPEAT_EVERY: Duration = Duration::from_secs(15);
 const REPEATS_SAVED_MAX: u32 = 4;
 
@@ -41,7 +41,8 @@ pub(super) struct Traffic {
     work_by_gateway: BTreeMap<String, u64>,
     silent_until: BTreeMap<String, Duration>,
     halved_at: Duration,
-    /// Slow calls are duplicated to other store-gateways at a limited rate. This is the time at which the rate limiter is full again.
+    /// The state of the rate limiter for repeating slow calls on a second store-gateway: the time at which all its permits are available
+    /// again.
     repeats_restored_at: Duration,
 }
 
@@ -50,9 +51,10 @@ impl Traffic {
         Self { halved_at: now, ..Self::default() }
     }
 
-    /// Chooses a store-gateway for a block, and returns it with the expected number of rows to read. The first candidate is the one that
-    /// the ring assigns to the block. The rows are added to the chosen store-gateway's load immediately, so that concurrent queries spread
-    /// over the candidates.
+    /// Chooses one of `candidates` to read a block, and returns it with the expected number of rows. The first candidate must be the
+    /// store-gateway that the hash ring assigns to the block.
+    ///
+    /// The expected rows count towards the chosen store-gateway's load at once, so that concurrent queries do not all choose the same one.
     pub(super) fn assign<T: ?Sized>(
         &mut self,
         block: &str,
@@ -106,8 +108,8 @@ impl Traffic {
         is_allowed
     }
 
-    /// Returns one permission to the rate limiter for duplicating slow calls. Call it if the duplicate answered before the original call,
-    /// because it was then worth its cost.
+    /// Gives back the permit that was used to repeat a slow call on a second store-gateway. Call it if the second store-gateway answered
+    /// first, because the repeat was then useful.
     pub(super) fn refund_repeat(&mut self) {
         self.repeats_restored_at = self.repeats_restored_at.saturating_sub(REPEAT_EVERY);
     }

@@ -20,8 +20,8 @@ pub(super) async fn read_tree(
     run_blocking(move || Tree::from_bytes(&bytes)).await?.map_err(|error| StatusError::internal(error.to_string()))
 }
 
-/// Streams the tree as folded stacks. Each line repeats all callers, so the text is far larger than the tree and is generated only while it
-/// is sent.
+/// Streams the call tree as folded stacks, one line per stack. Every line repeats all callers, so the text is far larger than the tree. It
+/// is therefore generated while it is being sent.
 pub(super) fn write_lines(tree: &Tree) -> Body {
     let names = Vec::from_iter(tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")));
     let nodes = Vec::from_iter(tree.iter_with_name_ids());

@@ -17,7 +17,7 @@ use crate::check::{FunctionSeriesInput, SampleFilterInput};
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// The largest `limit` that a request may set, without and with `all_functions`.
+/// The largest `limit` that a request may set. With `all_functions`, `LIMIT_OF_ALL_MAX` applies instead.
 const LIMIT_MAX: usize = 1_000;
 const LIMIT_OF_ALL_MAX: usize = 100_000;
 /// The maximum number of time ranges in the baseline, and also in the candidate.
@@ -96,11 +96,11 @@ fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError
     let usual = CompareOptions::default();
     let confidence = request.confidence.unwrap_or(usual.confidence);
     if !(0.5..1.0).contains(&confidence) {
-        return Err(StatusError::invalid_argument("confidence must be at least 0.5 and below 1"));
+        return Err(StatusError::invalid_argument("the field confidence must be at least 0.5 and below 1"));
     }
     let change_min = request.min_change.unwrap_or(usual.change_min);
     if !(0.0..=1.0).contains(&change_min) {
-        return Err(StatusError::invalid_argument("min_change must be a fraction of the total, from 0 to 1"));
+        return Err(StatusError::invalid_argument("the field min_change must be from 0 to 1, because it is a fraction of the total cost"));
     }
     let limit = request.limit.unwrap_or(usual.limit);
     let limit_max = if request.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
@@ -145,7 +145,7 @@ fn list_inputs(
         label_selector: if side.query.is_empty() { "{}".to_owned() } else { side.query.clone() },
         start: start.0,
         end: end.0,
-        // A placeholder, because the comparison chooses its own step.
+        // This value is not used, because the comparison chooses the time between points itself.
         step: 1.0,
         ..FunctionSeriesInput::default()
     };

@@ -24,7 +24,8 @@ use crate::service::Caller;
 
 /// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
-/// The default number of functions in a response. The next two constants are the maximum, without and with the parameter `shares`.
+/// The default number of functions in a response. The maximum is `LIMIT_MAX`, or `LIMIT_MAX_SHARES` if the request sets the parameter
+/// `shares`.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const LIMIT_MAX_SHARES: usize = 200;
@@ -42,7 +43,7 @@ pub(super) async fn list(
     let with_shares = matches!(&*params.shares, "1" | "true");
     if with_shares && profile_type.is_none() {
         return Err(StatusError::invalid_argument(
-            "the parameter shares requires a profile type: set query=TYPE_ID{SELECTOR}",
+            "the parameter `shares` requires a profile type: set query=TYPE_ID{SELECTOR}",
         )
         .into());
     }
@@ -75,7 +76,7 @@ fn name(params: &FunctionSearchParameters) -> Result<NameInput, StatusError> {
     }
 }
 
-/// The total cost of each service and the costs of its functions, from which each function's share of the total is computed.
+/// The data for computing a function's share of a service's cost: the total cost of each service, and the costs of its functions.
 struct Shares {
     grid: Grid,
     totals: HashMap<String, Vec<i64>>,

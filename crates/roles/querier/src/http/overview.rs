@@ -21,11 +21,11 @@ use crate::service::Caller;
 impl Querier {
     /// Returns the route `/api/v1/overview`. It is separate from [`Self::http`] because it needs the findings service, which is created
     /// after the querier.
-    pub fn overview_routes(&self, tenancy: Tenancy, findings: ServiceFindingsCallback) -> Router {
+    pub fn overview_routes(&self, tenancy: Tenancy, load_findings: ServiceFindingsCallback) -> Router {
         Router::new()
             .route("/api/v1/overview", get(overview))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
-            .with_state((Arc::new(Routes { querier: self.clone(), tenancy }), findings))
+            .with_state((Arc::new(Routes { querier: self.clone(), tenancy }), load_findings))
     }
 }
 

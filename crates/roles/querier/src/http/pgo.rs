@@ -24,7 +24,8 @@ use crate::merge::run_blocking;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 /// The default length of the range. One day is enough to show where a service spends its time.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
-/// The number of stack frames to keep, counted from the leaf. The compiler uses only the last call; the others distinguish recursive calls.
+/// The number of stack frames to keep, counted from the leaf. The Go compiler uses only the innermost call of each stack. The further
+/// frames serve to distinguish recursive calls.
 const KEEP_LOCATIONS: u32 = 5;
 
 pub(super) async fn go(

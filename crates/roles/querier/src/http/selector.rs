@@ -27,9 +27,10 @@ impl TypedSelector {
     }
 }
 
-/// Splits `text` into the profile type id, if there is one, and the selector. An empty selector becomes `{}`.
+/// Splits `text`, which has the form `profile_type_id{selector}`, into the profile type id and the selector. The id is optional, and a
+/// missing selector becomes `{}`.
 ///
-/// The text before the brace is used verbatim, because a type id can contain characters that a metric name cannot, such as a dash.
+/// The id is not parsed as a PromQL metric name, because it can contain other characters, such as a dash.
 pub(super) fn split(parameter: &str, text: &str) -> Result<(Option<String>, String), StatusError> {
     let (id, selector) = text.split_at(text.find('{').unwrap_or(text.len()));
     let selector = if selector.is_empty() { "{}" } else { selector };

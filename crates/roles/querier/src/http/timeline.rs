@@ -15,7 +15,8 @@ const BARS_MAX: usize = 1_000_000;
 /// The name of the group for series that lack the label.
 const NO_VALUE: &str = "*";
 
-/// Pairs of (upper bound of the seconds per bar, step to use). Above the last bound, the step is [`STEP_MAX`].
+/// The table for rounding the length of a timeline bar, in seconds. For example, `(25.0, 20)` means that lengths above the previous bound
+/// and up to 25 become 20. Lengths above the last bound become [`STEP_MAX`].
 const STEPS: [(f64, i64); 19] = [
     (12.5, 10),
     (17.5, 15),
@@ -87,7 +88,7 @@ impl Axis {
             return Ok(());
         }
         Err(StatusError::resource_exhausted(format!(
-            "the answer has more than {BARS_MAX} bars in its timelines, which is the limit: shorten the range or group by a label with fewer values"
+            "the response is too large: its timeline charts exceed the limit of {BARS_MAX} bars; shorten the range or group by a label with fewer values"
         )))
     }
 

@@ -95,7 +95,8 @@ impl Querier {
         let (sources, missing) = self.list_sources(caller, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
         let wanted = group_types_by_measurement(&[id.to_owned()]).remove(0);
-        // `most_common_profile_type` returns the CPU type for names that it does not recognise, so that result counts only if the name is really `cpu`.
+        // Check whether `name` is a known profile type. `most_common_profile_type` falls back to the CPU type for unknown names, so a CPU
+        // result proves nothing unless the name is `cpu`.
         let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text = format!(
             "There are no {} profiles in this range.",
@@ -154,7 +155,8 @@ impl Querier {
         Ok(found)
     }
 
-    /// Explains an empty result for a trace or span id, and suggests the services and kinds in which that request does have samples.
+    /// Explains why a query for a trace or span id has no result. It suggests the services and kinds of measurement, such as CPU time, that
+    /// do have samples with this id.
     async fn explain_id(
         &self,
         caller: &Caller,

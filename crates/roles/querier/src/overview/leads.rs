@@ -19,8 +19,9 @@ const RELEASE_FACTOR_MIN: f64 = 1.15;
 /// The maximum number of functions that an overview points out for their waiting time.
 const WAITS_MAX: usize = 2;
 
-/// Finds the function whose cost has grown most from the first measurement to the second, if it accounts for enough of the total growth.
-/// `scale` returns the factor by which the costs of a measurement are multiplied.
+/// Finds the function whose cost has grown most from `sides[0]` to `sides[1]`. Returns `None` unless it accounts for more than
+/// `FUNCTION_SHARE_MIN` of the total growth. Before the comparison, the costs of each measurement are multiplied by the factor that `scale`
+/// returns for it.
 fn find_grown(sides: [&Measurement; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
     let [before, after] = sides;
     let totals = sides.map(|side| side.totals.total());
@@ -42,8 +43,9 @@ fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Desti
     Lead { kind: kind.to_owned(), text: format!("{text}, most of all in {function}."), place: place.clone(), to }
 }
 
-/// Describes the steady growth of a value such as memory in use. Without such growth, it describes the largest rise above the typical
-/// value. `usual` selects the profiles from which the typical value was computed.
+/// Returns a sentence for the overview about a change in one kind of measurement. If the value grows steadily, as with a memory leak, the
+/// sentence describes that. Otherwise it describes the largest rise above the typical value, which was computed from the profiles in
+/// `usual`.
 pub(super) async fn explain_change(
     source: &KindProfiles<'_>,
     usual: &KindProfiles<'_>,
@@ -66,7 +68,8 @@ pub(super) async fn explain_change(
 
     let Some(level) = overview.usual else { return Ok(None) };
     let Some(deviation) = deviations.iter().find(|deviation| deviation.value > level) else { return Ok(None) };
-    // Start one step of the series early, because the profile in which the rise began has an earlier timestamp.
+    // Start the time window one point of the series before the rise. The profile during which the rise began has a timestamp before the
+    // rise.
     let mut window = source.within(deviation.from_ms - overview.step_ms, deviation.until_ms);
     let during = window.measure(pod_label).await?;
     let before = usual.measure(None).await?;
@@ -112,8 +115,8 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
             waits.push((is_in_requests, waiting, Lead { kind: "waiting".to_owned(), text, place: place.clone(), to }));
         }
     }
-    // Sort the waits within requests first. In Go they come from the block profile, which shows the line that waits. The mutex profile is
-    // less useful, because it shows the line that unlocks.
+    // Put the functions in which requests waited before those with lock contention. In Go, the former come from the block profile, which
+    // shows the line that waits. The latter come from the mutex profile, which shows only the line that unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
     let mut leads = Vec::<Lead>::new();
     for (_, _, lead) in waits {

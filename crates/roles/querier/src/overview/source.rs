@@ -37,10 +37,11 @@ pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) kind: MeasurementKind,
-    /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] adds the matchers and the range
-    /// of the field `selection` to each.
+    /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
+    /// request's matchers and time range, which are in the field `selection`.
     typed: Vec<Selection>,
-    /// The label matchers and time range of the request. It has no profile type, and no matchers on the labels in `absent_labels`.
+    /// The label matchers and time range of the request, without a profile type. Matchers on labels that these profiles lack
+    /// (`absent_labels`) have been removed.
     selection: Selection,
     stacks: String,
     label_names: BTreeSet<String>,
@@ -53,7 +54,7 @@ pub(super) struct Measurement {
     pub(super) totals: FilteredReadings,
     /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
     pub(super) functions: Vec<PlacedFunction>,
-    /// The text of the stack filter that was applied. Empty if all stacks count.
+    /// The stack filter, as text, that chose which stacks were measured. Empty if all stacks were measured.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
     _charges: Vec<MemoryReservation>,
@@ -114,7 +115,8 @@ impl Querier {
         self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
     }
 
-    /// Lists the main kinds of measurement that the selected services send, and the kinds that their SDK supports but they do not send.
+    /// Lists the main kinds of measurement, such as CPU time, that the selected services send. The second list has the kinds that the
+    /// services do not send although their profiling SDK supports them.
     pub(super) async fn list_sources<'a>(
         &'a self,
         caller: &'a Caller,
@@ -235,8 +237,10 @@ impl<'a> KindProfiles<'a> {
         self.typed.iter().map(narrow).collect()
     }
 
-    /// Like [`Self::measure`], but ignores idle threads in profiles that include them, such as wall-clock profiles. It keeps the stacks
-    /// that serve requests. Without such stacks, it keeps the stacks that contain the user's own code, as opposed to libraries.
+    /// Like [`Self::measure`], but leaves out idle threads, which wall-clock profiles and some others include.
+    ///
+    /// It measures only the stacks that serve requests. If no stack does, it measures the stacks that contain the user's code, as opposed
+    /// to libraries. As a last resort, it measures all stacks.
     pub(super) async fn measure_without_idle_threads(
         &self,
         group_by: Option<&str>,
@@ -279,8 +283,8 @@ impl<'a> KindProfiles<'a> {
         Ok(groups_of(&totals, label))
     }
 
-    /// Determines how much each profile counts towards a rate or average, and reads the totals. The caller must keep the returned memory
-    /// reservations for as long as it keeps the totals.
+    /// Reads the total rate or average of the selected profiles. Also returns the selection with the weight of each profile, for further
+    /// queries. The caller must keep the returned memory reservations for as long as it keeps the totals.
     async fn read_totals(
         &self,
         group_by: Option<&str>,

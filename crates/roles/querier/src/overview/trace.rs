@@ -20,8 +20,8 @@ use crate::Querier;
 use crate::selection::missing_data_notes;
 use crate::service::Caller;
 
-/// The limits of a trace report: its parts (one per service and kind of measurement), the functions per part, and the services whose
-/// waiting time is read.
+/// The maximum number of sections in a trace report, which has one section per service and kind of measurement. `FUNCTIONS_MAX` limits the
+/// functions per section, and `SERVICES_MAX` the services whose waiting time is read.
 const PARTS_MAX: usize = 24;
 const FUNCTIONS_MAX: usize = 3;
 const SERVICES_MAX: usize = 8;
@@ -59,8 +59,8 @@ impl Querier {
         Ok(report)
     }
 
-    /// Adds the samples of the trace or span to the report. Returns one selection per service, for the pod and the time at which the
-    /// request ran.
+    /// Adds the samples of the trace or span to the report. For each service that has such samples, it returns a selection of the pod and
+    /// the time range in which the traced request ran.
     async fn add_parts(
         &self,
         caller: &Caller,
@@ -155,8 +155,8 @@ impl Querier {
         Ok(dots)
     }
 
-    /// Chooses the services in which a traced request may have waited, if no sample has its id. These are all selected services if there
-    /// are few, or else those with the most waiting time.
+    /// Chooses the services in which a traced request may have waited. It is used if no sample has the request's id. Returns all selected
+    /// services if there are few, and otherwise those with the most waiting time.
     async fn list_waiting_services(
         &self,
         caller: &Caller,

@@ -1,6 +1,8 @@
-//! Completes a plan for blocks whose catalog entries do not list their partitions (docs/design/shards.md#queries).
+//! Completes a query plan for the blocks of which the catalog has only a summary (docs/design/shards.md#queries). A summary does not list
+//! the block's partitions, each of which holds data of one service.
 //!
-//! Most queries need nothing more. Lists of services, and queries that may be too large, read the partition lists of these blocks.
+//! The summary is enough for most queries. The partition lists are read only to list services, or to check whether a query exceeds the
+//! limit on samples.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -32,8 +34,9 @@ impl Plan {
         self.check_size(samples_max)
     }
 
-    /// Completes the estimate of matching rows with the blocks for which the catalog has only a summary. It stops once `samples_max` is
-    /// exceeded, and reads nothing if even all rows of these blocks would be within that limit.
+    /// Adds the blocks for which the catalog has only a summary to the estimate of matching rows. This requires reading their partition
+    /// lists. It reads none if the query would stay within `samples_max` even with all rows of these blocks. It stops as soon as the limit
+    /// is exceeded.
     async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
         let filter = BlockFilter::new(query);
         let tenant = &self.ingesters.tenant;
@@ -57,8 +60,8 @@ impl Plan {
         self.rows = rows.round() as u64;
     }
 
-    /// Answers a query for services or profile types for the blocks for which the catalog has only a summary, by reading their lists of
-    /// partitions. It then removes these blocks from the request to the store-gateways.
+    /// Lists the services or profile types in the blocks for which the catalog has only a summary. It gets them from each block's list of
+    /// partitions, so it also removes these blocks from the request to the store-gateways.
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,
@@ -76,8 +79,8 @@ impl Plan {
         while let Some((partition_list, blocks)) = partition_lists.next().await {
             let Some(partition_list) = partition_list else { continue };
             for part in partition_list.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
-                // Comparing pointers is faster than hashing a service. A pointer is recorded only if `services` holds its `Arc`, so the
-                // address cannot be reused.
+                // Skip services that were seen before by comparing their addresses in memory, which is faster than hashing them. An address
+                // is recorded only while `services` keeps its `Arc` alive, so no other service can get that address.
                 let address = Arc::as_ptr(&part.service).addr();
                 if !addresses.contains(&address) && services.insert(Arc::clone(&part.service)) {
                     addresses.insert(address);
@@ -96,8 +99,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Groups the blocks for which the catalog has only a summary, so that only one list of partitions per group must be read. Blocks share
-    /// a group if they have the same services and are entirely within the query's range.
+    /// Groups the blocks for which the catalog has only a summary. Blocks are in the same group if they have the same services and are
+    /// entirely within the query's range. The caller then needs to read the list of services of only one block per group.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
         let mut inside: BTreeMap<&str, Vec<Ulid>> = BTreeMap::new();
         let mut cut = Vec::new();

@@ -69,7 +69,7 @@ pub(super) async fn federate(
     Ok(response)
 }
 
-/// Indexes the elements by name and labels. An element without a name is an error.
+/// Converts the results of a PromQL query to a map by metric name and labels. Fails if a result has no metric name.
 fn named(query: &Query, found: Vec<promql::InstantSample>) -> Result<Samples, StatusError> {
     let named = |sample: promql::InstantSample| {
         let promql::InstantSample { name, labels, value, time_ms } = sample;

@@ -64,8 +64,8 @@ fn json_response(text: String) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// Builds a success response with `warnings` and those about excluded or truncated data. Excluded data is also listed in
-/// `x-flamelake-partial`.
+/// Builds a success response. Besides `warnings`, it warns about data that could not be read (`excluded`) and about a truncated result
+/// (`cut`). The unreadable data is also listed in the header `x-flamelake-partial`.
 fn answer(data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> Response {
     let gaps = excluded.iter().map(|gap| format!("the answer leaves out {gap}"));
     let too_old = range_cut::recorded();

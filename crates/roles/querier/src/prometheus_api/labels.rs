@@ -14,7 +14,7 @@ use crate::Querier;
 use crate::merge::run_blocking;
 use crate::service::Caller;
 
-/// The number of buckets into which the range is divided when searching for functions.
+/// The number of time buckets into which a metadata query divides its range when it looks for the functions that have samples.
 const BUCKETS: i64 = 8;
 
 /// The selectors and the time range of a metadata query.
@@ -152,7 +152,8 @@ async fn load_function_series(
     range: TimeRange,
     labels: LabelProjection,
 ) -> Result<Vec<RangeSeries>, StatusError> {
-    // Loading reads one extra time bucket before the range. Dividing the range into several short buckets keeps that extra time short.
+    // The loader always reads one extra time bucket before the range. Use several short buckets instead of one long one, so that it reads
+    // little extra data.
     let start = range.start().0;
     let end = range.end().0;
     let bucket_ms = (end - start) / BUCKETS + 1;

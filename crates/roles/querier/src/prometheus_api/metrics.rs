@@ -76,7 +76,8 @@ impl Metric {
         }
     }
 
-    /// Returns true if another stored label is exposed under this name.
+    /// Whether the stored label `name` clashes with a renamed label. For example, a stored `exported_profile_type` clashes with the stored
+    /// label `profile_type`, which PromQL shows under that name.
     fn is_shadowed(self, name: &str) -> bool {
         match name.strip_prefix(EXPORTED) {
             Some(PROFILE_TYPE) => true,
@@ -102,14 +103,15 @@ impl Metric {
 pub(crate) struct SelectedMetric {
     pub(crate) metric: Metric,
     pub(crate) selector: Selector,
-    /// The matchers on the function name. If the metric has one series per function, at least one matcher uses `=` or `=~`, so that not all
-    /// functions are read.
+    /// The matchers on the function name. For metrics with one series per function, they include at least one `=` or `=~` matcher. That
+    /// prevents a query from reading all functions.
     pub(crate) function: Vec<Matcher>,
 }
 
-/// Returns the metrics that the matchers select. Metrics of functions are included only if a matcher names the functions.
+/// Returns the metrics that the matchers select. Some metrics have one series per function. They are included only if a `=` or `=~` matcher
+/// on the label `function` says which functions to read.
 ///
-/// Fails if the matchers select only metrics of functions, but do not name the functions.
+/// Fails if the matchers select only such metrics and have no such matcher.
 pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, StatusError> {
     let of = |name: &str| matchers.iter().filter(move |matcher| matcher.name() == name).collect::<Vec<_>>();
     let names = of(label_name::NAME);

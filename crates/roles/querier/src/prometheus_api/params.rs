@@ -13,7 +13,7 @@ const POINTS_MAX: i64 = 11_000;
 pub(crate) struct Params(Vec<(String, String)>);
 
 impl Params {
-    /// Decodes a query string and a form body.
+    /// Decodes the parameters of a request from its URL query string and from its URL-encoded form body.
     pub(crate) fn new(query_string: Option<&str>, form: &[u8]) -> Self {
         let read = |bytes| url::form_urlencoded::parse(bytes).into_owned();
         Self(read(form).chain(read(query_string.unwrap_or_default().as_bytes())).collect())

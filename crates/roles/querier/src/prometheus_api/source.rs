@@ -71,8 +71,10 @@ impl<'a> ProfileSource<'a> {
         self.warnings.lock().insert(warning);
     }
 
-    /// Adds the series of one metric to `all`. How each profile type is read depends on the PromQL function that uses it. It also depends
-    /// on whether the type holds amounts, such as CPU time, or states, such as memory in use.
+    /// Loads the series of one metric for each selected profile type, and adds them to `all`.
+    ///
+    /// How a type is read depends on the PromQL function that is applied to it. It also depends on whether its values add up over time,
+    /// like CPU time, or are gauges, like memory in use.
     async fn load_types(
         &self,
         selected: &SelectedMetric,
@@ -132,8 +134,8 @@ impl<'a> ProfileSource<'a> {
         self.read(selected, load, selection, &names).await
     }
 
-    /// Reads one value per series and time bucket, and drops the point at the start of the range. For each label to group by, `names` has
-    /// its name in storage and its name in PromQL.
+    /// Reads one value per series and time bucket. The first point is dropped, because it only covers the time before the requested range.
+    /// `names` lists the labels to group by, each with its name in storage and its name in PromQL.
     async fn read(
         &self,
         selected: &SelectedMetric,
@@ -170,8 +172,8 @@ impl<'a> ProfileSource<'a> {
         TimeRange::new(TimestampMs(start.max(oldest)), TimestampMs(end)).ok()
     }
 
-    /// Returns the profiles to read. The range starts one time bucket early. The first bucket of a storage query includes both its start
-    /// and its end, unlike PromQL's, so it has to be discarded.
+    /// Returns the selection of profiles to read for `load`. It starts one time bucket early, and the caller discards that bucket. The
+    /// reason is that the first bucket of a storage query includes its start time, whereas PromQL buckets do not.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<Selection> {
@@ -190,8 +192,10 @@ impl<'a> ProfileSource<'a> {
         Some(selection_of(selected, range))
     }
 
-    /// Returns the labels that distinguish the series, each with its name in storage and its name in PromQL. `known` adds stored names that
-    /// a label query may miss, because such a query ignores profiles without samples.
+    /// Returns the labels by which the result must be grouped into series, each with its name in storage and its name in PromQL.
+    ///
+    /// `known` has stored label names that the caller has already found. Listing the labels here could miss them, because that ignores
+    /// profiles without samples.
     async fn group_by(
         &self,
         metric: Metric,
@@ -222,7 +226,7 @@ impl<'a> ProfileSource<'a> {
         names.dedup();
         if names.len() > LABELS_MAX {
             return Err(StatusError::resource_exhausted(format!(
-                "the series have more than {LABELS_MAX} different labels: add matchers, or sum by some of them"
+                "the selected series exceed the limit of {LABELS_MAX} different label names: add matchers, or aggregate with sum by (…)"
             )));
         }
         Ok(names)
@@ -238,7 +242,7 @@ pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Selec
     Selection { profile_type, selector: selected.selector.clone(), range }
 }
 
-/// Converts one stored time series to a PromQL series. It keeps only the points after the time `first`.
+/// Converts a time series from ingesters and store-gateways to a PromQL series. Points at or before the timestamp `first` are dropped.
 fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, first: TimestampMs) -> RangeSeries {
     let labels = names.iter().zip(part.group).filter_map(|((_, shown), value)| Some((shown, value?)));
     let points = part.points.into_iter().filter(|point| point.timestamp > first);

@@ -25,7 +25,7 @@ use crate::selection::ResolvedSelection;
 
 /// The maximum number of function names to send in one query. Above this number, it is cheaper to query all functions.
 const NAMES_MAX: usize = 10_000;
-/// The number of pairs of function and service that one query should return at most.
+/// The target size of one query's answer when counting the services that run each function. It is measured in functions times services.
 const PAIRS_PER_QUERY: usize = 100_000;
 /// The smallest and the largest number of services in one query.
 const SERVICES_PER_QUERY: [usize; 2] = [8, 256];
@@ -48,8 +48,8 @@ pub(super) struct TableReader<'a> {
     steps: Option<TimeSteps>,
     /// Whether the request selects spans or traces. Their cost is reported as a plain sum instead of a rate, so profiles are not weighted.
     is_of_spans: bool,
-    /// The table of all functions or lines that [`Self::read_kept_samples`] has read. It is kept here so that the report need not read it
-    /// again.
+    /// A cached table of the costs of all functions, or of all source lines. [`Self::read_kept_samples`] sets it, so that later parts of
+    /// the report need not query the table again.
     table: Option<(Rows, (FunctionTable, MemoryReservation))>,
 }
 
@@ -68,8 +68,8 @@ impl<'a> TableReader<'a> {
         Self { checked, selection, unweighted, steps, is_of_spans, table: None }
     }
 
-    /// Reads the cost of the samples that pass the request's stack filter or its selection of spans, for each `group_by` group. If the
-    /// request has neither, it runs no query.
+    /// Reads the cost of the samples that match the request's stack filter or span ids, for each group of `group_by` label values. If the
+    /// request has no such filter, all samples match and no query is needed.
     pub(super) async fn read_kept_samples(
         &mut self,
         unit: &str,
@@ -78,7 +78,8 @@ impl<'a> TableReader<'a> {
         if !self.is_of_spans && !query.filter.drops_stacks() {
             return Ok((IncludedSamples::All, Vec::new()));
         }
-        // If the report needs a table of all functions anyway, the total of that table saves a query.
+        // If the report needs a table of all functions anyway, read it now. Its sum is the cost of the matching samples, which saves a
+        // separate query.
         let has_all =
             (input.has(Part::Functions) && query.functions == FunctionSelector::All) || input.has(Part::Packages);
         let complete = has_all.then_some(Rows::Functions).or(input.has(Part::Places).then_some(Rows::Positions));

@@ -26,7 +26,8 @@ pub(crate) const ANY_TYPE: &str = "::::";
 pub(crate) struct StoredSelections {
     /// One selection per stored profile type. Never empty.
     pub(crate) selections: Vec<Selection>,
-    /// If false, the name matched no stored type, and the one selection is for the type that the name usually means.
+    /// Whether the requested name, such as `cpu`, matched a stored profile type. If not, `selections` has one entry, for the type that this
+    /// name most commonly stands for.
     pub(crate) is_stored: bool,
     /// Notes for the user, for example about related profile types that are not included.
     pub(crate) notes: Vec<Note>,
@@ -50,7 +51,8 @@ impl StoredTypes {
         self.services.get(id).into_iter().flatten()
     }
 
-    /// Returns a note that lists related profile types whose data is not covered by the types in `read`.
+    /// Returns a note for the user if the selection has other profile types that measure the same thing as those in `read`, or something
+    /// related. The note says that these types are not included.
     fn left_out(&self, read: &[String]) -> Option<Note> {
         let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
@@ -81,8 +83,9 @@ impl Querier {
         let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
         // A profile type ID has five parts separated by colons, and can have a sixth. Parsing and formatting it drops the sixth.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
-        // A profile type whose profiles have no samples is not listed, so check for its pushes directly. Otherwise a request for memory in
-        // use, of a process that has freed all of it, would be answered with its allocations.
+        // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
+        // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
+        // return its allocations instead.
         if let Some(id) = find_missing_profile_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
@@ -152,8 +155,8 @@ impl Querier {
         Ok(KindList { kinds, notes })
     }
 
-    /// Lists the profile types that hold states, like memory in use, only because their clients declared so. Label queries do not return
-    /// that declaration, so this reads the pushes of each type that may have it.
+    /// Lists the custom profile types that their clients have declared to be gauges, like memory in use. Label queries do not return that
+    /// declaration, so this function reads the pushes of each type that may have it.
     async fn declared_states(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
@@ -175,8 +178,8 @@ impl Querier {
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // Without a selector, the catalog alone can list profile types and services. Asking for the label `ESTIMATED_STACKS` too would require
-        // reading series, so add it only if there is a selector.
+        // Ask for the label `ESTIMATED_STACKS` only if there is a selector. Without a selector and without this label, the catalog alone
+        // can answer the query, and no series have to be read.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
@@ -221,7 +224,7 @@ impl Querier {
     }
 }
 
-/// Parses a type ID. For a name, it returns the type that the name usually means.
+/// Parses a full profile type ID. For a short name such as `cpu`, it returns the type that this name most commonly stands for.
 pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
     let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(most_common_profile_type(name)));
     parsed.map_err(|error| StatusError::from_coded(&error))
@@ -241,7 +244,7 @@ fn ambiguous(name: &str, kinds: &[MeasurementKind]) -> StatusError {
     })
 }
 
-/// Lists kinds by name, each with its types.
+/// Formats kinds of measurement for a message. Each is written as its name, followed by its profile types in parentheses.
 fn choices(kinds: &[MeasurementKind]) -> String {
     join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
 }

@@ -123,7 +123,7 @@ impl Querier {
         let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = request;
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
-        // A client that lists the label names that it wants can read those names, even if they are not plain ASCII.
+        // If the client asks for specific label names, assume that it supports them, even if they contain UTF-8 characters.
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         run_blocking(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
@@ -143,11 +143,11 @@ impl Querier {
         self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
     }
 
-    /// Renders the heaviest nodes of the call tree, up to the request's node limit. Nodes with the same value as the lightest kept node are
-    /// kept too.
+    /// Renders the nodes of the call tree with the largest values, up to the request's node limit. Nodes that tie with the smallest kept
+    /// node are kept too.
     ///
-    /// It first tries to fetch only those nodes, which `of_top_k` renders. If that is not possible, it fetches the whole tree, which
-    /// `of_whole` renders.
+    /// It first tries to fetch only those nodes, and renders them with `of_top_k`. If that is not possible, it fetches the whole tree and
+    /// renders it with `of_whole`.
     async fn draw<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -197,7 +197,8 @@ impl Querier {
         .await
     }
 
-    /// Returns the exact tree, with the memory charge of [`ChargedTree::new`]. The tree is empty if `checked` is `None`.
+    /// Fetches the complete call tree, and reserves query memory for it with [`ChargedTree::new`]. The tree is empty if `checked` is
+    /// `None`.
     async fn tree(
         &self,
         caller: &Caller,
@@ -261,8 +262,8 @@ impl Querier {
     }
 }
 
-/// Turns a validated request into the input for finding the heaviest nodes of one call tree, with the weight 1. The result is empty if
-/// `checked` is `None`.
+/// Converts a validated flame graph request to the input of the search for the largest nodes. All its profiles get the weight 1. The result
+/// is empty if `checked` is `None`.
 fn side(checked: &Option<CheckedTree>) -> WeightedSelections {
     checked.iter().map(|tree| (tree.selection.clone(), tree.filter.clone(), 1)).collect()
 }

@@ -107,8 +107,8 @@ impl Querier {
         run_blocking(move || cut(merged)).await?
     }
 
-    /// Returns the encoded, merged profile, with the memory charge for truncating it. If `shown` is set, only those call paths are fetched
-    /// in full.
+    /// Returns the merged profile as encoded pprof, together with a reservation of the memory needed to truncate it. If `shown` is set,
+    /// only the call paths in it are fetched in full.
     async fn pprof_bytes(
         &self,
         caller: &Caller,

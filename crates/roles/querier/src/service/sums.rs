@@ -1,4 +1,4 @@
-//! Finds the hourly sums of a request's tenants in their catalogs.
+//! Looks up in the catalogs for which hours a request's tenants have only one sum per hour instead of single profiles.
 
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -6,8 +6,8 @@ use super::{Caller, Querier};
 use crate::hourly_sums::{HourlySums, block_hours};
 
 impl Querier {
-    /// Returns the blocks of hourly sums that the cached catalogs list. The cache is up to date after a query, or after
-    /// [`Self::hourly_sums`].
+    /// Returns the blocks in which old profiles are stored as one sum per hour, according to the cached catalogs. The cache is up to date
+    /// after a query, or after [`Self::hourly_sums`].
     pub(crate) fn cached_hourly_sums(&self, caller: &Caller) -> HourlySums {
         HourlySums::from_catalogs(
             caller.tenants.iter().filter_map(|tenant| self.fan_out().catalog.cached_state(tenant)),
@@ -26,7 +26,8 @@ impl Querier {
                 None => start < now.0.0 - 2 * HOUR_MS,
             };
             let is_due = self.tenant_limits(tenant).age_for_hourly_sums().is_some_and(|age| start < now.before(age).0);
-            // A start of 0 needs no catalog: validation either rejects it or replaces it with the last hour.
+            // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only
+            // the last hour.
             if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
         });
         let read = Vec::from_iter(read);

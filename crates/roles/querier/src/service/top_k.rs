@@ -1,8 +1,8 @@
-//! Fetches only the nodes that a flame graph shows, in several rounds if needed, until the heaviest nodes are known exactly
-//! (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
+//! Fetches only the call tree nodes that a flame graph shows, which are those with the largest values
+//! (docs/design/queries.md#a-flame-graph-costs-what-it-shows). Finding them exactly can take several rounds of queries.
 //!
 //! Each round is a separate query, and the answer comes from the last round alone. So ingesters and store-gateways keep no state between
-//! rounds, and rows may move from one to the other in the meantime.
+//! rounds, and it does no harm if rows are flushed to blocks in between.
 
 use std::sync::Arc;
 
@@ -22,16 +22,16 @@ const ROUNDS_MAX: usize = 4;
 /// The samples of a flame graph, or of one of the two flame graphs in a diff. Each entry has a selection, a filter, and a positive weight.
 pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
 
-/// The result of one round of the search for the heaviest nodes. It is either the rendered flame graph, or the outcome of the search if
-/// rendering was not possible yet.
+/// The result of one round of queries for the largest nodes of a flame graph. `Drawing` holds the finished flame graph. `Verdict` means
+/// that it could not be rendered yet, and says what the round has found.
 enum Round<const SIDES: usize, T> {
     Drawing(T, MemoryReservation),
     Verdict(TopKOutcome<SIDES>),
 }
 
 impl Querier {
-    /// Finds the `max_nodes` heaviest nodes over all sources, and passes them to `draw` on a blocking thread. Returns `None` if the caller
-    /// must fetch whole trees instead, which is always the case without a node limit.
+    /// Finds the `max_nodes` call tree nodes with the largest values across all ingesters and store-gateways. It passes them to `draw` on a
+    /// blocking thread. Returns `None` if the caller must fetch whole trees instead, which is always the case without a node limit.
     pub(crate) async fn top_k<const SIDES: usize, T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -74,7 +74,8 @@ impl Querier {
                     hold_until_sent(drawing);
                     return Ok(Some(value));
                 }
-                // The nodes are certain, but the memory for drawing was not free. Wait for it here rather than on a blocking thread.
+                // The largest nodes are known, but there was not enough free memory to render them. Wait for the memory here, so that no
+                // blocking thread is held while waiting.
                 Round::Verdict(TopKOutcome::Exact(top_k)) => {
                     charge_drawing(top_k.node_count() * SIDES).await;
                     return Ok(Some(run_blocking(move || draw(top_k)).await?));
@@ -96,8 +97,8 @@ impl Querier {
         demand: &TopKRequest,
         max_nodes: usize,
     ) -> Result<(TreeSet, MemoryReservation), StatusError> {
-        // `demand.floor` is the smallest node value to send, after weighting. Ingesters and store-gateways compare it with unweighted sums,
-        // so divide it by the weight.
+        // Ingesters and store-gateways send only the nodes whose value is at least `demand.floor`. That threshold refers to weighted
+        // values, but they compare it with plain sums. So divide it by the weight.
         let (selection, filter, weight) = part.clone();
         let demand = TopKRequest {
             floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight },
@@ -117,7 +118,8 @@ impl Querier {
         filter: SampleFilter,
         demand: TopKRequest,
     ) -> Result<TreeSet, StatusError> {
-        // All trees of the answer must fit into the cache. The ingesters share one half of it, and the store-gateways the other.
+        // Limit the size of the complete call trees in the answer, so that they all fit into this querier's cache. The ingesters together
+        // may fill half of the cache, and the store-gateways the other half.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
         let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
         let demand = TopKRequest { whole: Some(CompleteTreeConditions { bytes_max, known }), ..demand };

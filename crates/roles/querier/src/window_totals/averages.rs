@@ -39,8 +39,8 @@ impl Querier {
         let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
         let mut sums = None;
         if query.function.is_some() {
-            // A recording rule counts a function at any position in the stack. So do not skip the functions of Go's runtime, as goroutine
-            // profiles otherwise do.
+            // Queries of goroutine profiles normally drop the functions of Go's runtime from the inner end of each stack. Keep them here,
+            // because a recording rule counts a function at any position in the stack.
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
             sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
         }

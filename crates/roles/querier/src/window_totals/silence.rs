@@ -25,8 +25,8 @@ pub(super) async fn is_silent(fan_out: &FanOut, query: &EmptyRangeQuery) -> Resu
     }
     let span = PartialQuery::TimeSpan(Selection { profile_type: None, selector: Selector::default(), range });
     let plan = Plan::new(&query.tenant, &state, &span, false);
-    // The catalog records which ingesters hold rows of the tenant, but a cached catalog may lack the newest of them. Querying all ingesters
-    // is cheaper than reloading the catalog from the bucket.
+    // The catalog says which ingesters hold rows of the tenant, but a cached catalog may miss some. Unless the catalog is known to be
+    // current, query all ingesters. That is cheaper than reloading it from the bucket.
     let marked = if query.is_confirmed { plan.marked } else { MarkedIngesters::Unknown };
     let ingesters = AllIngesters { members, marking, partial: false, failover: None };
     let answer = ingesters.query(&plan.ingesters, &marked).await?;

@@ -1,4 +1,5 @@
-//! Ensures that the backup has an intact copy of each document and block. Checksums in the previous snapshot are used to avoid requests.
+//! Ensures that the backup has an intact copy of each block, and of each other object of a tenant, such as its settings. Objects whose
+//! checksums are known from the previous snapshot are not read again unless they may have changed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -54,8 +55,8 @@ impl<'a> BackupObjects<'a> {
         }
     }
 
-    /// Takes the `objects` of an earlier copy, which `part` describes. Those that were verified then are not read again, unless `--verify`
-    /// is set.
+    /// Registers the `objects` of an earlier backup run, whose manifest entry is `part`. The objects that the earlier run verified are not
+    /// read again, unless `--verify` is set.
     pub(super) fn continue_from(&mut self, part: &Part, objects: &'a [IndexEntry]) {
         self.earlier = objects.iter().map(|object| (object.key.as_str(), object)).collect();
         self.verified_ms = part.verified_ms.filter(|_| !self.request.verify_all).unwrap_or(i64::MIN);
@@ -94,13 +95,15 @@ impl<'a> BackupObjects<'a> {
             if document.source_at(&storage.bucket, key).verify().await? == held {
                 return Ok(document.with_digest(held));
             }
-            // Older snapshots still need the content that is about to be overwritten.
+            // The object in the backup is about to be overwritten, but older snapshots still need its content. Copy it to a key derived
+            // from its checksum.
             keep_by_checksum(backup.objects_of(self.owner), &document.with_digest(held)).await?;
         }
         storage.objects_of(self.owner).copy(document, &backup.bucket, key, *report).await
     }
 
-    /// Returns the size and checksum of the backup's object under a key. The object is read only if it may have changed.
+    /// Returns the size and checksum of the object `key` in the backup. They are taken from the previous snapshot, unless the object may
+    /// have changed and must be read.
     async fn read_digest(&self, key: &str) -> anyhow::Result<Option<Digest>> {
         let Some(ObjectEntry { bytes, last_modified_ms, .. }) = self.present.get(key) else { return Ok(None) };
         Ok(Some(match self.earlier.get(key) {
@@ -160,8 +163,8 @@ pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &Index
     objects.copy(document, objects.bucket, &key, ProgressReporter::silent(&ProgressCounters::default())).await.map(drop)
 }
 
-/// Whether an object does not match the checksum embedded in it. Only the records of changes to tenants and tokens, and the objects of
-/// delete requests, embed a checksum.
+/// Whether an object is damaged according to the checksum that is embedded in it. Only two kinds of object embed one: changes to tenants
+/// and tokens, and the objects of delete requests.
 async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bool> {
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum

@@ -77,11 +77,12 @@ impl Run<'_> {
     }
 }
 
-/// Returns the objects of the last snapshot that the servers' bucket has lost. Servers never delete the record of a change to tenants and
-/// tokens, nor the last usage statement of a month. If the bucket lacks one, the backup has the only copy and must keep it.
+/// Returns the objects of the last snapshot that are missing from the servers' bucket, although servers never delete them. These are the
+/// changes to tenants and tokens, and the last usage statement of each month. The backup has the only copy of such an object and must keep
+/// it.
 fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a IndexEntry> {
-    // The record of a change is identified by its key. A usage statement is identified by its folder, because a newer one in that folder
-    // replaces it.
+    // Compare changes to tenants and tokens by their object keys. Compare usage statements by their folders, because servers replace a
+    // statement with a newer one in the same folder.
     let lasting_name = |object: &IndexEntry| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
         "changes" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),

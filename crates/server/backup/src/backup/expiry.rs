@@ -1,7 +1,7 @@
-//! Decides which parts and snapshots a run removes (docs/design/backup.md#how-long-a-snapshot-stays). It does no I/O.
+//! Decides which old data a backup run removes (docs/design/backup.md#how-long-a-snapshot-stays). It does no I/O.
 //!
-//! A part is one copy of a tenant or of the directory. It is retained until the part that replaced it is older than `--keep`. So every
-//! moment of that period can be restored, and a tenant's last good copy survives any number of failed runs.
+//! A snapshot has a copy of each tenant, and of the list of tenants and tokens. Each copy is kept until the copy that replaced it is older
+//! than `--keep`. So every moment within `--keep` can be restored, and a tenant's last good copy survives any number of failed runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use crate::manifest::Manifest;
 /// Whether a snapshot is retained or removed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SnapshotDecision {
-    /// The snapshot is retained, but its expired copies of these tenants are removed from it. The set can also contain `@directory`, the
-    /// list of tenants and tokens.
+    /// The snapshot stays, but the tenants in this set are removed from it, because their copies have expired. The name `@directory` stands
+    /// for the list of tenants and tokens.
     Kept(BTreeSet<String>),
     Removed,
 }
@@ -21,12 +21,13 @@ pub(super) enum SnapshotDecision {
 pub(super) struct Expiry {
     /// The decision for each snapshot, in the order of the manifests.
     pub(super) fates: Vec<SnapshotDecision>,
-    /// The tenants of which at least one copy has expired. The set can also contain `@directory`, the list of tenants and tokens.
+    /// The tenants that lose at least one old copy in the backup. The name `@directory` stands for the list of tenants and tokens.
     pub(super) shortened: BTreeSet<String>,
 }
 
-/// Decides which copies of tenants, and of the list of tenants and tokens, have expired. `manifests` and `ages_ms` are ordered from oldest
-/// to newest. `keeps_ms` has the retention by name; copies whose name is not in it never expire.
+/// Decides which snapshots, and which copies of tenants within them, have expired. `manifests` and `ages_ms` are ordered from oldest to
+/// newest. `keeps_ms` says how long the old copies of each tenant, or of `@directory`, are kept. If a name is not in it, its copies never
+/// expire.
 pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<String, u64>) -> Expiry {
     let mut expired = vec![BTreeSet::new(); manifests.len()];
     let mut is_needed = vec![false; manifests.len()];
@@ -38,8 +39,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 first += 1;
                 continue;
             };
-            // The snapshots in `first..successor` all contain this same copy. The snapshot `successor` has a newer copy of `owner`, or
-            // none.
+            // Consecutive snapshots can share one copy of a tenant. Find `successor`, the first later snapshot that has a different copy of
+            // `owner`, or none.
             let repeats = |manifest: &&Manifest| manifest.part(owner).is_some_and(|other| other.is_same_as(part));
             let successor = first + manifests[first..].iter().take_while(repeats).count();
             let is_old = ages_ms.get(successor).zip(keeps_ms.get(owner)).is_some_and(|(age, keep)| age >= keep);
@@ -49,8 +50,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 }
                 shortened.insert(owner.to_owned());
             } else {
-                // Keep two snapshots for this copy: the first that contains it, and the one that replaced it. The age of the second decides
-                // when the copy expires.
+                // This copy of the tenant has not expired, so keep the first snapshot that contains it. Also keep the snapshot that
+                // replaced the copy, because later runs need its age to decide when the copy expires.
                 is_needed[first] = true;
                 is_needed.get_mut(successor).into_iter().for_each(|is_needed| *is_needed = true);
             }

@@ -32,8 +32,8 @@ impl Run<'_> {
     pub(super) async fn check_installation(&mut self, stored: &BTreeSet<TenantId>) -> anyhow::Result<()> {
         let BackupRequest { storage, tenants: named, force_replace, .. } = self.request;
         let backed_up = self.read_last_directory().await?.map(|last| last.directory).unwrap_or_default();
-        // A restore of an earlier snapshot leaves the tenants that were created later without profiles. Do not count them, or erased
-        // tenants, as lost.
+        // Two kinds of tenant may be absent from the storage without data loss. One kind was erased. The other was created after a snapshot
+        // that has since been restored.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
             !self.directory.was_erased_since(tenant, settings) && !self.was_restored(tenant)
@@ -57,8 +57,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Fails if the servers' bucket has a new address, and the copy of every tenant that is also in the backup has failed. This detects a
-    /// different installation that happens to use the same tenant names, and has no list of tenants and tokens to compare.
+    /// Fails if the storage seems to be a different installation that uses the same tenant names. The evidence is that the storage has a
+    /// new address, and that copying has failed for every tenant that is already in the backup. This check is needed for installations
+    /// without a stored list of tenants and tokens.
     pub(super) fn check_some_tenant_continues(
         &self,
         stored: &BTreeSet<TenantId>,
@@ -93,8 +94,8 @@ impl Run<'_> {
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // A restore changes the catalog's version and its logs, and may have recreated the tenant. So a difference from the last snapshot
-        // is expected.
+        // Skip the comparison if the tenant was restored after its last snapshot. A restore changes the catalog's version and its list of
+        // write-ahead logs, and may have recreated the tenant.
         if self.was_restored(tenant) {
             return Ok(());
         }
@@ -122,8 +123,8 @@ impl Run<'_> {
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // Count only the profiles that existed at the last snapshot, so that new ones cannot hide a loss. They are recognised by their log
-        // positions. A restore changes these positions, so after a restore, count all profiles.
+        // Count only the profiles that already existed at the last snapshot, so that new profiles cannot hide a loss. They are recognised
+        // by their positions in the write-ahead logs. A restore changes these positions, so after a restore, count all profiles.
         let is_restored = self.was_restored(tenant);
         let is_old_range = |range: &LogRange| range.from < last.state.watermark(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
@@ -144,7 +145,7 @@ impl Run<'_> {
     pub(super) fn check_drop(&self, tenant: &TenantId, left: u64, before: u64) -> anyhow::Result<()> {
         ensure!(
             self.keep_ms_of(tenant.as_str()) > 0 || self.request.force_replace || left >= before.div_ceil(2),
-            "this run would drop {} of the {before} profiles in the backup. If they were deleted by mistake, restore them. \
+            "this run would drop {} of the {before} profiles in the backup, because the storage no longer has them. If they were deleted by mistake, restore them. \
              Otherwise use --keep 7d, which keeps the old snapshot for a week, or --replace, which drops them now",
             before - left
         );

@@ -1,5 +1,5 @@
-//! Upgrades a backup of release 0.2.0 by writing its first manifest, which turns it into an ordinary snapshot. No object is copied or
-//! moved.
+//! Upgrades a backup that Flamelake 0.2.0 wrote. Such a backup has no manifest, the file that describes a snapshot. Writing one turns it
+//! into an ordinary snapshot, without copying or moving any object.
 
 use flamelake_admin::TenantDirectoryCopy;
 use flamelake_model::{ErrorCode, TenantId};
@@ -46,7 +46,8 @@ impl BackupRequest<'_> {
         Ok(manifest)
     }
 
-    /// Writes the index of a tenant, and returns its checksum. Returns `None` if the tenant's first backup was interrupted.
+    /// Writes the list of a tenant's objects in the backup (its index), and returns the checksum of that list. Returns `None` if the
+    /// tenant's first backup was interrupted.
     async fn index_tenant(&self, tenant: &TenantId) -> anyhow::Result<Option<String>> {
         let Self { backup, report, .. } = self;
         if backup.catalog.read_backup_copy(tenant).await?.is_some_and(|state| state.version == 0) {
@@ -60,7 +61,7 @@ impl BackupRequest<'_> {
         self.write_listed_index(tenant.as_str(), index).await.map(Some)
     }
 
-    /// Reads the checksums of the objects, and stores the index.
+    /// Reads each object in `index` to compute its checksum. Then it stores the index in the backup, and returns the index's own checksum.
     async fn write_listed_index(&self, owner: &str, mut index: Index) -> anyhow::Result<String> {
         for object in &mut index.objects {
             let digest = object.source_at(&self.backup.bucket, &object.key).verify().await?;

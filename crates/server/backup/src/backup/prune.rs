@@ -26,16 +26,15 @@ use crate::progress::count;
 use crate::stored_block::{blocks_folder, parse_block_key};
 use crate::timeline::measure_ages;
 
-/// The objects of one tenant, or of the directory, that the retained snapshots refer to.
+/// The objects that the remaining snapshots still need, either for one tenant or for the list of tenants and tokens.
 #[derive(Debug, Default)]
 struct NamedObjects {
-    /// The list of these objects in the newest snapshot. `None` if that snapshot does not contain this tenant, or the list of tenants and
-    /// tokens.
+    /// The objects that the newest snapshot needs. `None` if the newest snapshot has no copy of this tenant or list.
     newest: Option<Index>,
     blocks: BTreeSet<Ulid>,
     /// The keys of documents.
     keys: HashSet<String>,
-    /// The checksums of documents and indexes.
+    /// The checksums of the needed objects other than blocks, including the files that list the contents of a snapshot.
     checksums: HashSet<String>,
 }
 
@@ -121,8 +120,9 @@ impl BackupRequest<'_> {
         Ok(())
     }
 
-    /// Returns the retention (`--keep`) by name, for each tenant whose old copies this run may remove. These are the tenants that it backs
-    /// up, and those that are missing from the newest snapshot. The list of tenants and tokens is treated like a tenant.
+    /// Returns how long old copies are kept (`--keep`), for each tenant whose old copies this backup run may remove. These are the tenants
+    /// that the run backs up, and those that the newest snapshot no longer contains. The list of tenants and tokens is treated like a
+    /// tenant.
     fn list_keeps(&self, manifests: &[Manifest]) -> BTreeMap<String, u64> {
         let Some(newest) = manifests.last() else { return BTreeMap::new() };
         let mut keeps_ms = BTreeMap::new();
@@ -133,8 +133,8 @@ impl BackupRequest<'_> {
                 let has_left = newest.part(owner).is_none();
                 let is_covered = self.covers(owner);
                 if has_left {
-                    // Newer snapshots have no copy of `owner`, and so no `--keep` for it. If this run has no such flag for it, take the
-                    // longer of its last value and the backup's default.
+                    // The newest snapshot no longer contains `owner`. Use `--keep` if this run has that flag and includes `owner`.
+                    // Otherwise use the longer of the owner's last `--keep` and the backup's default.
                     let keep_ms = self.keep_ms().filter(|_| is_covered).unwrap_or(own_ms.max(newest.keep_ms));
                     keeps_ms.insert(owner.to_owned(), keep_ms);
                 } else if is_covered {
@@ -175,8 +175,8 @@ impl BackupRequest<'_> {
         Ok(kept)
     }
 
-    /// Lists the tenants that have objects in the backup, and `@directory` if the list of tenants and tokens has some. Leftovers of
-    /// interrupted runs count too, although no manifest refers to them.
+    /// Lists the names under which the backup stores objects: tenants, and `@directory` for the list of tenants and tokens. It includes
+    /// names that have only leftovers of interrupted backup runs.
     async fn list_stored_owners(&self) -> anyhow::Result<Vec<String>> {
         let mut owners = self.backup.bucket.list_folders(BY_CHECKSUM).await?;
         owners.extend(self.backup.catalog.tenants().await?.iter().map(TenantId::to_string));
@@ -202,8 +202,8 @@ impl BackupRequest<'_> {
             None if owner == DIRECTORY => backup.bucket.list(ADMIN).await?,
             None => return Ok(()),
         };
-        // Only documents of the newest snapshot stay under their original keys. Documents of older snapshots move to keys derived from
-        // their checksums.
+        // Objects such as settings and rules keep their original keys only while they belong to the newest snapshot. Those that only older
+        // snapshots need move to keys derived from their checksums.
         let current =
             HashSet::<&String>::from_iter(named.newest.iter().flat_map(Index::documents).map(|document| &document.key));
         outdated.retain(|entry| !current.contains(&entry.key));
@@ -253,10 +253,10 @@ impl BackupRequest<'_> {
         Ok(())
     }
 
-    /// Returns the files of the blocks that no kept snapshot needs.
+    /// Returns the files of the blocks that no remaining snapshot needs.
     ///
-    /// It also rewrites the tenant's catalog in the backup, so that blocks which only older snapshots need are listed as removed. Otherwise
-    /// a server that is started on a file-by-file copy of the backup would add them to its catalog.
+    /// It also updates the tenant's catalog in the backup: blocks that only older snapshots need are marked as removed. A server can be
+    /// started on a file-by-file copy of the backup, and would otherwise add these blocks to its catalog.
     async fn list_outdated_blocks(&self, tenant: &TenantId, named: &NamedObjects) -> anyhow::Result<Vec<ObjectEntry>> {
         let backup = self.backup;
         let mut files = backup.bucket.list(&blocks_folder(tenant)).await?;

@@ -1,5 +1,5 @@
-//! Backs up one tenant. Objects are written in an order that keeps the backup usable as a plain storage after every step, so that it can
-//! also be read without its manifests.
+//! Backs up one tenant. The objects are written in such an order that a server could use a copy of the backup as its storage after every
+//! step. The backup therefore stays readable even without its snapshot descriptions (manifests).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use crate::place::PlaceKind;
 use crate::progress::count;
 use crate::stored_block::blocks_folder;
 
-/// The index entries of a tenant's blocks, by block id.
+/// For each block of a tenant, the key, size and checksum of its `block.json`.
 type BlockEntries = BTreeMap<Ulid, IndexEntry>;
 
 /// The newest readable copy of a tenant in the backup.
@@ -44,7 +44,7 @@ impl Run<'_> {
     pub(super) async fn copy_tenant(&self, tenant: &TenantId) -> anyhow::Result<Part> {
         ensure!(
             !self.request.backup.catalog.has_commits(tenant).await?,
-            "a server has used the backup as its storage: back up to another place"
+            "cannot update this backup, because a server has used it as its storage and has written to it: back up to another place"
         );
         if self.directory.tenant_settings(tenant).has_unfinished_restore() {
             self.request
@@ -108,8 +108,8 @@ impl Run<'_> {
         // Verify the blocks that were just built from the write-ahead logs, and add their index entries.
         self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
 
-        // Copy the objects that mark a delete request as finished only after the catalog. Until then the backup has the previous catalog,
-        // whose blocks still hold the deleted rows.
+        // Copy the catalog first, and the objects that mark a delete request as finished afterwards. Otherwise the backup could show a
+        // delete as finished while its catalog still lists blocks with the deleted rows.
         let is_end_of_delete =
             |document: &IndexEntry| document.key.ends_with(REWRITTEN_FILE) || document.key.ends_with(RECEIPT_FILE);
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
@@ -183,8 +183,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A backup run builds blocks from the rows that servers have only in write-ahead logs. This function reuses such blocks of an earlier
-    /// run, if the servers have still not flushed the rows. It adds the blocks to `state`, and returns their index entries.
+    /// Reuses blocks that an earlier backup run has built from write-ahead logs. A run builds such blocks for rows that the servers have
+    /// not flushed yet. If the rows are still not flushed, this function adds those blocks to `state` and returns their index entries.
     ///
     /// The rows cannot have been deleted in the meantime, because a delete request flushes the logs first.
     async fn reuse_logged_rows(
@@ -195,22 +195,22 @@ impl Run<'_> {
         copies: &BackupObjects<'_>,
     ) -> anyhow::Result<BlockEntries> {
         let mut entries = BlockEntries::new();
-        // Do not reuse blocks if the servers have lost data, because the blocks would hide the loss. Do not reuse them after a restore
-        // either, because they would bring back rows that the restore has left out.
+        // Do not reuse the earlier backup's blocks if the servers have lost data, because that would hide the loss. Do not reuse them after
+        // a restore either, because they could contain rows that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
         if state.discontinuity_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
-        // Reuse a block only if its logs are still known. A log that is not in the catalog and has no segments has ended long ago, and its
-        // rows have expired or were deleted.
+        // Reuse a block only if its write-ahead logs are still in the catalog or still have segments. Any other log ended long ago, and its
+        // rows have since expired or were deleted.
         let continues = |state: &CatalogState, meta: &BlockMeta| {
             let is_known = |log: &String| state.covered.contains_key(log) || is_logged(log);
             !meta.log_ranges.is_empty()
                 && state.can_commit_flushed_block(meta)
                 && meta.log_ranges.iter().all(|range| is_known(&range.log))
         };
-        // The blocks of a log must be added in order. Each added block advances the log's last stored segment, which allows the next block
-        // to be added.
+        // The catalog accepts the blocks of a write-ahead log only in the order of their segments. So search again after each added block,
+        // which may have made the next one acceptable.
         let mut tried: BTreeSet<Ulid> = self.request.backup.catalog.incomplete_blocks(tenant, earlier).await?;
         while let Some(meta) =
             earlier.blocks.values().find(|meta| !tried.contains(&meta.ulid) && continues(state, meta))

@@ -44,16 +44,16 @@ impl Transfer<'_> {
     pub(super) async fn add_missing(&self) -> anyhow::Result<()> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
-        // Restore the documents before the blocks. Once the tenant has profiles, servers write findings of their own, and a folder with
-        // such documents is no longer restored.
+        // Restore settings, rules and findings before the blocks. Once the tenant has profiles, running servers write new findings for it.
+        // The restore skips a folder that has such new objects, so the old findings would be lost.
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
         self.commit_missing_rows().await?;
         self.check_no_new_delete().await?;
 
-        // Store the delete requests that were applied to the restored rows, so that the compactor also removes the findings made from those
-        // rows. Their fence (the log positions to which they apply) is empty, so they remove no further rows.
+        // The restore has applied some delete requests to the restored rows. Store these requests, so that the compactor also removes the
+        // findings that were based on those rows. They get an empty range of log positions, so they delete no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
             self.store_delete(&delete.request, &DeleteCutoff::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
@@ -69,14 +69,14 @@ impl Transfer<'_> {
         for id in undone.map(|delete| delete.id).filter(|id| self.plan.target.deletes.contains(id)) {
             ensure!(
                 bucket.head(&delete_key(&self.target.tenant, id, REWRITTEN_FILE)).await?.is_some(),
-                "delete {id} is still rewriting blocks and cannot be undone yet: wait until its state is `purging`, and run the restore again"
+                "cannot undo the delete request {id} yet, because it is still rewriting blocks: wait until its state is `purging`, and run the restore again"
             );
         }
         Ok(())
     }
 
-    /// Commits a block that an interrupted restore has uploaded completely but not committed. Otherwise this run would add the same rows,
-    /// and the sweeper would later commit that block too.
+    /// Adds a block to the catalog if an interrupted restore has uploaded it completely but not committed it. Otherwise this run would
+    /// restore the same rows again. The servers' regular cleanup would later commit the first block too, which would duplicate the rows.
     async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
@@ -97,11 +97,11 @@ impl Transfer<'_> {
         of_snapshot.chain(self.plan.target.deletes.iter().copied()).collect()
     }
 
-    /// Returns the name of the fictitious write-ahead log under which restored blocks are committed. It is derived from the ids of all
-    /// known delete requests.
+    /// Returns the log name under which restored blocks are committed. The catalog requires each new block to come from a write-ahead log,
+    /// so the restore invents one. The name is derived from the ids of all known delete requests.
     ///
-    /// Two concurrent restores get the same name, so only one of them can commit. Each new delete request changes the name, so rows are
-    /// never added to a log to which an existing delete applies.
+    /// Two concurrent restores get the same name, so only one of them can commit. A new delete request changes the name, so existing delete
+    /// requests never apply to rows that are restored later.
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
@@ -143,8 +143,8 @@ impl Transfer<'_> {
     ) -> anyhow::Result<Option<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
-        // If the catalog still lists this block, repair its files in place. With a new block, queries would keep reading the damaged one
-        // too.
+        // If the target's catalog still lists this block, repair the block's files in place. Restoring its rows as a new block would leave
+        // the damaged one in the catalog, where queries would keep reading it.
         let state = storage.catalog.load(target).await?;
         if *target == block.tenant && state.blocks.contains_key(&block.meta.ulid) {
             self.copy_under_own_id(block).await?;
@@ -163,7 +163,8 @@ impl Transfer<'_> {
         let stored = source.open().await?;
         let id = storage.catalog.next_block_id(&state);
         stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
-        // `to_flush` requires a range of log segments. Only the Parquet files are verified here, so an empty placeholder is enough.
+        // Build the metadata of the copied block in order to verify its Parquet files. `to_flush` requires a range of log segments, which
+        // does not matter here, so pass an empty one.
         let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
         let written = stored.to_flush(address, LogRange::new("", 0, 0))?;
         // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
@@ -183,8 +184,8 @@ impl Transfer<'_> {
         self.check_life().await?;
         self.check_no_new_delete().await?;
         let state = storage.catalog.load(target).await?;
-        // The log's last stored segment must be the one that this restore expects. It can also be 0, because the compactor forgets a log
-        // once the retention has removed all its blocks.
+        // Detect a concurrent restore, which would have advanced the last committed segment of this restore's log. The value 0 is accepted
+        // too, because the catalog drops a log once the retention has removed all its blocks.
         let watermark = state.watermark(&range.log);
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;
@@ -192,7 +193,8 @@ impl Transfer<'_> {
         credit.record_block_before_restore(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
         let covered = [(range.log.clone(), (range.from, range.to))].into();
         let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
-        // Once `block.json` exists, the sweeper commits the block if this run is interrupted.
+        // Writing `block.json` completes the block. If this restore is interrupted afterwards, the servers' regular cleanup adds the block
+        // to the catalog.
         put(&storage.bucket, &block_json_key(target, id), flush.description, *report).await?;
         let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
         let outcome = storage.catalog.commit(target, commit).await?;
@@ -201,22 +203,23 @@ impl Transfer<'_> {
             return Ok(());
         }
 
-        // Without its `block.json`, the block is an unfinished upload, which the sweeper destroys.
+        // The commit has failed, so delete `block.json`. The block then counts as an unfinished upload, which the servers' regular cleanup
+        // deletes.
         storage.bucket.delete(&block_json_key(target, id)).await?;
         match outcome {
-            CommitOutcome::Invalid { why, .. } => bail!("{why}. Run the command again"),
+            CommitOutcome::Invalid { why, .. } => bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again"),
             _ => bail!(RIVAL),
         }
     }
 
-    /// Fails if a delete was accepted after the restore was planned. Neither the restore nor that delete would remove its matches from the
-    /// blocks that are committed from now on.
+    /// Fails if the tenant has received a new delete request since the restore was planned. That request does not apply to blocks that are
+    /// restored from now on, and the restore does not know it. The matching rows would therefore survive.
     async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {
             if let Some((id, REQUEST_FILE)) = parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id)) {
                 bail!(
-                    "delete {id} was accepted during the restore, and may have missed restored profiles: request the delete again, and then repeat this command"
+                    "the delete request {id} was accepted during the restore, so some restored profiles that it matches may still exist: send the delete request again, and then repeat this command"
                 );
             }
         }

@@ -29,7 +29,7 @@ const HOUR_NS: i64 = HOUR_MS * 1_000_000;
 #[derive(Debug)]
 pub(super) struct Census<'a> {
     transfer: &'a Transfer<'a>,
-    /// Temporary blocks with the target's rows that are still only in write-ahead logs.
+    /// Temporary blocks with those rows of the destination tenant that are so far stored only in write-ahead logs.
     logged: Vec<LocatedBlock>,
     /// The live blocks of the target that are incomplete or damaged. Their profiles do not count as stored.
     unreadable: RefCell<BTreeSet<Ulid>>,
@@ -50,7 +50,8 @@ struct Window<'a> {
 struct BlockMoved;
 
 impl<'a> Census<'a> {
-    /// `damaged` are blocks of the target that are known to be unusable.
+    /// Prepares the comparison of a snapshot with the destination tenant. `damaged` lists blocks of that tenant that are known to be
+    /// unreadable.
     pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
@@ -76,7 +77,7 @@ impl<'a> Census<'a> {
         plan.snapshot.blocks.iter().filter(|block| plan.scope == Scope::All || may_match(block)).collect()
     }
 
-    /// Counts the snapshot's profiles that the target should have, and how many of them it has.
+    /// Counts how many of the snapshot's profiles the destination tenant should have, and how many of these it actually has.
     pub(super) async fn count(&self) -> anyhow::Result<Tally> {
         let compare = async |block: &'a LocatedBlock| (block, Box::pin(self.compare(block, None)).await);
         let mut comparisons = stream::iter(self.list_blocks()).map(compare).buffer_unordered(OBJECTS_AT_ONCE);
@@ -110,8 +111,8 @@ impl<'a> Census<'a> {
 
     /// Compares one block of the snapshot with the tenant that is being restored.
     ///
-    /// `own_flushes` identifies the blocks that this restore has added. The tenant's hourly sums are ignored if they were built only from
-    /// those blocks, because their rows come from other blocks of the snapshot.
+    /// `own_flushes` identifies the blocks that this restore has already added. The compactor may have turned them into hourly sums. Such
+    /// sums are ignored, because they contain rows of other blocks of the snapshot, not of this one.
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,
@@ -270,14 +271,14 @@ async fn read_rows(
 }
 
 fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
-    // A very large hourly sum is stored as several rows, and only the first counts its profiles. Count at least 1 for each row, so that a
-    // missing one is noticed.
+    // A very large hourly sum is stored as several rows, and only the first row has the number of profiles. Count each of the others as one
+    // profile, so that the check notices if one is missing.
     let profiles = hourly::row_to_push_summary(row, hourly::is_hourly_sum(series)).pushes.max(1);
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }
 
 fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
-    // A large service has several partitions.
+    // Add up the profiles by service name, because a block can store a large service in several partitions.
     let mut sizes = BTreeMap::<&str, u64>::new();
     for partition in &block.partitions {
         *sizes.entry(&partition.service_name).or_default() += partition.profiles;

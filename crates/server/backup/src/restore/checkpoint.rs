@@ -1,4 +1,5 @@
-//! Writes a tenant into a storage that no server uses: its blocks under their own ids, its documents, and last its catalog as one checkpoint.
+//! Restores a tenant into a storage that no server uses. The blocks are written first and keep their ids. Then follow the other objects,
+//! such as settings, and last the whole catalog as one file (a checkpoint).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,13 +29,15 @@ use crate::stored_block::{StoredBlock, blocks_folder, parse_block_key};
 struct CopiedBlock {
     /// The block's catalog entry, or `None` if deletes have removed all of its rows.
     meta: Option<Arc<BlockMeta>>,
-    /// The objects, by key, in which the applied deletes have recorded what they removed. The receipts of the deletes are built from them.
+    /// The keys and contents of the objects that record which rows each delete request has removed from this block. The request's final
+    /// report (its receipt) is built from them.
     records: Vec<(String, Bytes)>,
     is_damaged: bool,
 }
 
 impl Transfer<'_> {
-    /// Writes the tenant's blocks, documents and catalog. Returns the blocks that are damaged in the backup, and so in the storage too.
+    /// Writes the tenant's blocks, its catalog, and its other objects such as settings. Returns the ids of the blocks that were copied
+    /// although they are damaged in the backup. `is_billed_already` says that the restored usage records already include these profiles.
     pub(super) async fn write_checkpoint(&self, is_billed_already: bool) -> anyhow::Result<BTreeSet<Ulid>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let snapshot = &self.plan.snapshot;
@@ -87,7 +90,7 @@ impl Transfer<'_> {
             self.faults.add_block(
                 id,
                 &error
-                    .context("the block is left out, because it is damaged and a later delete cannot be applied to it"),
+                    .context("the block is not restored: it is damaged, so the rows that a later delete request matches cannot be removed from it"),
             );
             return Ok(CopiedBlock::default());
         }
@@ -121,7 +124,8 @@ impl Transfer<'_> {
         }
     }
 
-    /// Writes the snapshot's documents and the later deletes, and returns their keys.
+    /// Writes the snapshot's objects other than blocks, such as settings, and the delete requests that were made after the snapshot.
+    /// Returns the keys that it wrote.
     async fn write_documents(&self, catalog: &CatalogState) -> anyhow::Result<Vec<String>> {
         let deletes = &self.plan.deletes;
         let is_undone = |id: Ulid| deletes.iter().any(|delete| delete.id == id && !delete.is_applied());

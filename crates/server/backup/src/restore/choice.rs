@@ -27,7 +27,7 @@ pub(super) struct Candidate<'a> {
 pub(super) struct SnapshotCriteria<'a> {
     pub(super) tenant: &'a TenantId,
     pub(super) at_ms: Option<i64>,
-    /// The deletes that `--undo` names. Some can belong to other tenants.
+    /// The ids of the delete requests given to `--undo`. Some of them can belong to other tenants.
     pub(super) undo: &'a BTreeSet<Ulid>,
     /// The deletes that are recorded in the storage.
     pub(super) stored: &'a KnownDeletes,
@@ -72,7 +72,8 @@ pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
     )
 }
 
-/// Returns the last snapshot taken before `delete`, unless that snapshot belongs to an earlier customer with the same tenant name.
+/// Returns the index of the last snapshot taken before the delete request `delete`. Returns `None` if that snapshot is of an earlier,
+/// unrelated tenant with the same name.
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
@@ -81,8 +82,9 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     (after.life_number() == life_before.number || after.find_restore_origin(&life_before).is_some()).then_some(before)
 }
 
-/// Handles profiles that were deleted, restored, and deleted again. A snapshot taken between the first delete and the restore lacks these
-/// profiles. If such a snapshot is in `chosen`, the snapshot from before the first delete is added.
+/// Adds older snapshots to `chosen` for profiles that were deleted, restored, and then deleted again. A snapshot taken between the first
+/// delete request and the restore lacks these profiles. If `chosen` has such a snapshot, the last snapshot before the first delete request
+/// is added.
 fn add_snapshots_before_undone_deletes(
     candidates: &[Candidate<'_>],
     criteria: SnapshotCriteria<'_>,
@@ -100,14 +102,14 @@ fn add_snapshots_before_undone_deletes(
     }
 }
 
-/// A snapshot that was taken during an unfinished restore has only some of the restored profiles. For each such snapshot in `chosen`, adds
-/// the snapshot from which that restore was reading.
+/// Adds older snapshots to `chosen` where a chosen snapshot was taken in the middle of an earlier restore. Such a snapshot has only some of
+/// the profiles. The added snapshot is the one that the earlier restore was reading from.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
         let origins = candidates[position].settings.list_restore_origins();
         for (life, _) in origins.filter(|(life, origin)| life.tenant == *tenant && !origin.is_complete) {
-            // Find the snapshot from which the unfinished restore was reading. A tenant can be restored from its own snapshot, so skip the
-            // snapshots that already record this restore as unfinished.
+            // Find the snapshot that the unfinished restore was reading from. It must be older than that restore, so skip the snapshots
+            // that already record the restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_restore_origin(&life);
                 candidate.settings.life_number() == life.number && origin.is_none_or(|origin| origin.is_complete)

@@ -1,7 +1,8 @@
 //! Decides for each profile of a snapshot whether the target tenant already has it (docs/design/backup.md#counting). It does no I/O.
 //!
-//! Merges preserve a profile's series and id, so profiles are matched by these. Hourly sums do not preserve them, but they preserve the
-//! exact total of their values. Where there are sums, the totals per service, profile type and hour are compared instead.
+//! Profiles are matched by their series and id, which stay the same when blocks are merged. That is impossible if old profiles were
+//! replaced by one sum per hour. The sum still has their exact total, so the totals per service, profile type and hour are compared in that
+//! case.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -24,8 +25,8 @@ pub(super) struct Row {
 pub(super) enum Purpose {
     /// The row must be in the target after the restore.
     Wanted,
-    /// The restore only brings back the rows of one delete request, and this row is not among them. It does not matter whether the target
-    /// tenant has it.
+    /// The restore was asked only to undo a delete request, and that request did not match this row. So it does not matter whether the
+    /// target tenant has the row.
     Unaffected,
     /// The row is not restored, because a later delete matches it.
     Deleted,
@@ -41,7 +42,8 @@ pub(super) type Rows = BTreeMap<Labels, Vec<Row>>;
 pub(super) struct ComparedRows {
     /// The rows of the snapshot's block.
     pub(super) block: Rows,
-    /// The rows of the snapshot's other blocks in the same hours. They are needed only if there are hourly sums.
+    /// The rows that the snapshot's other blocks have in the same hours. They are needed only to compare totals, if some profiles are
+    /// stored as one sum per hour.
     pub(super) neighbours: Rows,
     /// The rows that the target tenant has.
     pub(super) stored: Rows,
@@ -55,7 +57,8 @@ pub(super) struct Tally {
     pub(super) found: u64,
     /// The number of expected profiles that may or may not be contained in the target's hourly sums.
     pub(super) uncertain: u64,
-    /// The number of profiles that stay deleted because a second delete matches them ([`Purpose::Withheld`]).
+    /// The number of profiles that are not restored although their delete request is undone, because another delete request matches them
+    /// too ([`Purpose::Withheld`]).
     pub(super) withheld: u64,
     /// The number of found profiles that are older than the target's retention period.
     pub(super) past_retention: u64,
@@ -159,8 +162,8 @@ impl<'a> Hour<'a> {
     }
 }
 
-/// The value totals of one hour's rows that could not be matched by id. `stored` is the total in the target. `wanted`, `unaffected` and
-/// `deleted` are the totals in the snapshot for each [`Purpose`].
+/// The sums of the sample values in one hour, for the rows that could not be matched by id. `stored` is the sum in the target tenant.
+/// `wanted`, `unaffected` and `deleted` are the sums of the snapshot's rows with that [`Purpose`].
 #[derive(Debug, Default)]
 struct Balance {
     stored: i64,
@@ -177,9 +180,11 @@ impl Balance {
         if !self.has_stored_sums && !hourly::is_hourly_sum(series) {
             return Presence::Missing;
         }
-        // A delete request cannot remove single profiles from an hourly sum, so the target tenant's total may still include deleted rows.
+        // Accept the target tenant's total both with and without the deleted rows. A delete request cannot remove single profiles once they
+        // are part of an hourly sum.
         let is_stored = |total: i64| self.stored == total || self.stored == total.wrapping_add(self.deleted);
-        // Totals can prove only that all wanted rows are there, or that none is. Any other total leaves open which ones are missing.
+        // The hour's total can show that the target tenant has all the rows to restore, or none of them. With any other total, it is
+        // unknown which rows are missing.
         if is_stored(self.unaffected.wrapping_add(self.wanted)) {
             Presence::Found
         } else if is_stored(self.unaffected) {
@@ -190,8 +195,8 @@ impl Balance {
     }
 }
 
-/// Returns the totals for each hour in which the target tenant has rows whose ids are not in the snapshot. Such rows can be hourly sums of
-/// the snapshot's profiles. The result is empty if neither has hourly sums.
+/// Computes the totals of each hour in which the target tenant has rows that are not in the snapshot. Such a row may be an hourly sum that
+/// contains the snapshot's profiles. The result is empty if neither the snapshot's block nor the target tenant has hourly sums.
 fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
     if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly_sum) {

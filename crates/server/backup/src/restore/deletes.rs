@@ -1,7 +1,7 @@
-//! Finds the deletes that a snapshot's blocks do not reflect yet (docs/design/backup.md#later-deletes).
+//! Finds the delete requests whose rows may still be in a snapshot's blocks (docs/design/backup.md#later-deletes). They can be recorded in
+//! the snapshot itself, in newer snapshots, or in the servers' bucket.
 //!
-//! Such deletes can be recorded in the snapshot itself, in newer snapshots, and in the storage. A delete applies to a customer's profiles
-//! wherever they are, so the deletes of tenants that received these profiles through a restore apply too.
+//! An earlier restore may have copied the profiles to another tenant of the same customer. The delete requests of that tenant apply too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,14 +26,14 @@ use crate::{DataLocation, format_timestamp};
 type Folder = BTreeMap<String, IndexEntry>;
 pub(super) type Folders = BTreeMap<Ulid, Folder>;
 
-/// A delete that had not rewritten all blocks when the snapshot was taken.
+/// A delete request whose rows may still be in the snapshot, because it was unfinished or did not exist yet when the snapshot was taken.
 #[derive(Debug)]
 pub(super) struct Delete {
     pub(super) id: Ulid,
     pub(super) request: StoredDeleteRequest,
     pub(super) predicate: DeletePredicate,
-    /// The log positions up to which the delete applies, if the snapshot records them. With `None`, the delete began after the snapshot,
-    /// and applies to all rows of the snapshot.
+    /// The last position in each write-ahead log to which the delete request applies. Rows that were pushed later are not deleted. `None`
+    /// if the request began after the snapshot, so that it applies to all rows of the snapshot.
     pub(super) fence: Option<DeleteCutoff>,
     /// Whether an earlier restore has undone this delete.
     pub(super) is_undone: bool,
@@ -46,7 +46,7 @@ impl Delete {
         !self.is_named && !self.is_undone
     }
 
-    /// Whether the block may contain rows that were pushed before the delete.
+    /// Whether the block may contain rows that were pushed before this delete request was made. Only such rows can be deleted by it.
     pub(super) fn reaches(&self, block: &BlockMeta) -> bool {
         self.fence.as_ref().is_none_or(|fence| fence.includes_any_of(&block.log_ranges))
     }
@@ -61,8 +61,8 @@ impl Delete {
 #[derive(Clone, Debug, Default)]
 pub(super) struct KnownDeletes {
     pub(super) requested: BTreeSet<Ulid>,
-    /// The deletes that a restore has undone. They need not be in `requested`, because a restore into another storage or tenant name does
-    /// not copy their requests.
+    /// The delete requests that an earlier restore has undone. They can be missing from `requested`, because a restore into another storage
+    /// or under another tenant name does not copy an undone request.
     pub(super) undone: BTreeSet<Ulid>,
 }
 
@@ -74,7 +74,7 @@ impl KnownDeletes {
     }
 }
 
-/// A tenant of the storage whose deletes apply to the snapshot.
+/// A tenant in the servers' bucket whose delete requests must be applied to the restored profiles, except for the requests in `ignored`.
 #[derive(Debug)]
 pub(super) struct StoredDeletes {
     pub(super) tenant: TenantId,
@@ -143,13 +143,14 @@ impl Run<'_> {
                 is_named: undo.deletes.contains(&id),
             });
         }
-        // Drop the requests named by `--undo` that began before the snapshot was taken. The snapshot already lacks their rows, so it cannot
-        // bring them back.
+        // Ignore a delete request given to `--undo` if it began before the snapshot was taken. The snapshot already lacks the deleted rows,
+        // so restoring it cannot undo that request.
         deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST_FILE)));
         Ok(deletes)
     }
 
-    /// Lists the deletes of the newer snapshots of the same customer.
+    /// Lists the delete requests that are recorded in later snapshots of this tenant. Snapshots of an unrelated tenant with the same name
+    /// are skipped.
     async fn list_newer_sources(
         &self,
         snapshot: &TenantSnapshot,
@@ -167,7 +168,7 @@ impl Run<'_> {
         let newer = Vec::from_iter(versions.iter().filter(is_newer));
         for (position, other) in newer.iter().enumerate() {
             let (catalog, documents) = match self.history.read_tenant(tenant, other.part).await {
-                // The objects of deletes are never removed, so a later snapshot also has the deletes of this damaged one.
+                // Skip this damaged snapshot. Delete requests are kept for ever, so any later snapshot contains its delete requests too.
                 Err(error) if is_missing_or_damaged(&error) => {
                     report
                         .note(format!("{tenant}: the snapshot of {} is damaged", format_timestamp(other.date().at_ms)));
@@ -183,8 +184,8 @@ impl Run<'_> {
                 Kinship::Unrelated => {}
             }
         }
-        // If the newest snapshot is damaged, read its delete requests directly from the keys that servers use. That is safe without the
-        // snapshot's list of checksums, because each of these objects embeds one.
+        // If the newest snapshot is damaged, find its delete requests by listing the tenant's folder in the backup. They can still be
+        // verified, because each of these objects contains its own checksum.
         if is_newest_damaged {
             sources.push(DeleteSource::list(backup, tenant).await?);
         }

@@ -20,13 +20,15 @@ const DOCUMENTS_AT_ONCE: usize = 16;
 #[derive(Debug)]
 pub(super) struct WantedDirectory {
     pub(super) records: TenantDirectoryCopy,
-    /// The usage records of the chosen snapshot, and the records of changes to tenants and tokens up to the newest snapshot.
+    /// The objects to copy: the usage records as of the chosen snapshot, and the change history of tenants and tokens as of the newest
+    /// snapshot.
     pub(super) documents: Vec<IndexEntry>,
-    /// Whether every copy of the directory in the backup is damaged. `records` then contains only the settings of the tenants.
+    /// Whether the list of tenants and tokens is damaged in every snapshot of the backup. `records` then has the tenants' settings, but no
+    /// tokens.
     pub(super) is_damaged: bool,
 }
 
-/// The directory as it is stored in one snapshot.
+/// The list of tenants and tokens in one snapshot, with the objects that hold its change history and the usage records.
 #[derive(Clone, Debug, Default)]
 struct DirectorySnapshot {
     records: TenantDirectoryCopy,
@@ -71,14 +73,14 @@ impl Run<'_> {
         Ok(WantedDirectory { records, documents, is_damaged })
     }
 
-    /// Returns the newest readable directory in the backup, which has the most complete list of revocations.
+    /// Returns the newest readable list of tenants and tokens in the backup. It is the best record of which tokens have been revoked.
     async fn read_newest_directory(&self, newest: &Manifest) -> anyhow::Result<Option<DirectorySnapshot>> {
         let Some(newest_part) = &newest.directory else { return Ok(Some(DirectorySnapshot::default())) };
         let versions = self.history.list_versions(DIRECTORY).into_iter().rev();
         let versions = versions.filter(|version| version.manifest.installation == newest.installation);
         let mut parts = Vec::from_iter(versions.map(|version| version.part));
-        // The last run's tenants and tokens can also be read directly from the keys that servers use. That needs no list of checksums,
-        // because each change record embeds one.
+        // As a fallback, read the tenants and tokens of the last backup run from the paths that servers use, without the snapshot's index.
+        // They can still be verified, because each stored change contains its own checksum.
         let layout = Part::default();
         let is_last_installation = self.history.manifests.last().is_some_and(|last| last.number == newest.number);
         if is_last_installation && !newest_part.index.is_empty() {
@@ -108,8 +110,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the objects of the chosen snapshot (`then`), plus the records in `now` of later changes to tenants and tokens. If one of
-    /// these later records is damaged, none of them is added.
+    /// Chooses the usage records and the change history of tenants and tokens to restore. These are all objects of the chosen snapshot
+    /// (`then`), plus the later changes in the newest snapshot (`now`). If any later change is damaged, all later changes are left out.
     async fn choose_documents(
         &self,
         mut then: Vec<IndexEntry>,
@@ -132,8 +134,8 @@ impl Run<'_> {
         Ok(then)
     }
 
-    /// Returns the list of tenants and tokens that the destination already has. Returns `None` if it has none, or if the list came from
-    /// this backup or from an interrupted restore.
+    /// Returns the list of tenants and tokens that the destination had independently of this restore. Returns `None` if it has no list, or
+    /// if its list came from this backup or from an interrupted restore.
     pub(super) async fn read_own_directory(
         &self,
         wanted: &WantedDirectory,

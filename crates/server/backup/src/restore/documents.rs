@@ -34,7 +34,7 @@ impl Transfer<'_> {
             .await
     }
 
-    /// Stores a delete for the compactor to finish, and returns its keys.
+    /// Writes a delete request to the destination, where the compactor will finish it. Returns the keys of the two objects that it wrote.
     pub(super) async fn store_delete(
         &self,
         request: &StoredDeleteRequest,
@@ -67,11 +67,12 @@ impl Transfer<'_> {
             match parse_delete_key(&document.key) {
                 None if folder_of(&document.key).is_some_and(|folder| own_folders.contains(folder)) => {}
                 None => documents.push(document),
-                // Skip the delete requests that the target tenant already has. Also skip unfinished ones, which are stored after the
-                // blocks.
+                // Skip the delete requests that the target tenant already has. Also skip the unfinished delete requests, because the
+                // restore writes them later, after the blocks.
                 Some((id, _)) if self.plan.target.deletes.contains(&id) => {}
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
-                // Skip these objects of a delete request. They refer to log positions, which mean different rows in the target tenant.
+                // Skip the objects of a delete request that refer to positions in write-ahead logs. In the target tenant, these positions
+                // would select different rows.
                 Some((_, name)) if name == FENCE_FILE || name.starts_with(EMPTIED_FILE_PREFIX) => {}
                 Some((id, REQUEST_FILE)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
@@ -89,8 +90,8 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Returns the folders, such as `settings`, in which the target tenant has objects that the snapshot lacks. The restore leaves these
-    /// folders alone. Their objects are numbered versions, and the versions of two different histories must not be mixed.
+    /// Returns the folders that the restore must not write to, such as `settings`. In these folders, the target tenant has objects that the
+    /// snapshot lacks. The objects are numbered versions, so adding the snapshot's versions would mix two different histories.
     fn list_own_folders<'k>(&self, present: &'k BTreeSet<String>) -> BTreeSet<&'k str> {
         let target = &self.target.tenant;
         let wanted = BTreeSet::from_iter(

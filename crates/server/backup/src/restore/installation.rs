@@ -1,8 +1,8 @@
-//! Restores a whole installation. The directory is written before the tenants' data, so that each tenant's retention is known before its
-//! blocks appear.
+//! Restores a whole installation. The list of tenants and tokens is written before the tenants' data, so that each tenant's retention is
+//! known before its blocks appear.
 //!
-//! The first run requires a storage that no server uses and that has none of the tenants. It records itself in the storage, so that the
-//! same command can finish an interrupted restore later, even if servers have been started in the meantime.
+//! At first, no server may use the destination, and it must have none of the tenants. The restore then records there that it has begun. If
+//! it is interrupted, the same command can therefore finish it, even if servers have been started in the meantime.
 
 use anyhow::{Context as _, bail, ensure};
 use flamelake_admin::{RestoreTargetDirectory, TenantDirectoryCopy};
@@ -50,8 +50,8 @@ impl Run<'_> {
 
         let mut restored_names = vec![installation_key(chosen)];
         if !is_repeated {
-            // Tenants that were created after this snapshot get no profiles. Record them as restored too, so that the next backup does not
-            // take that for a loss.
+            // The restore leaves out the tenants that were created after this snapshot. Record them as restored anyway, so that the next
+            // backup does not report their absence as data loss.
             let later = newest.tenants.keys().filter(|name| !chosen.tenants.contains_key(*name));
             restored_names.extend(later.cloned());
         }
@@ -66,8 +66,8 @@ impl Run<'_> {
         let outcomes: Vec<_> = stream::iter(&tenants).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect().await;
         self.record_restores(outcomes.iter()).await?;
 
-        // Report the time at which the list of tenants and tokens was last copied. A later snapshot of selected tenants has no information
-        // about the other tenants.
+        // Tell the operator up to which time the backup knows about changes. Use the time at which the list of tenants and tokens was last
+        // copied. A later snapshot may cover only selected tenants.
         let known = newest.directory.as_ref().filter(|part| !part.index.is_empty());
         report.note(format!(
             "the backup contains no changes after {}: repeat later deletes and tenant removals, and revoke again any tokens that were revoked later",
@@ -76,7 +76,7 @@ impl Run<'_> {
         let restored = self.conclude(&outcomes)?;
         ensure!(
             !wanted.is_damaged,
-            "the profiles are restored, but the tokens are not: create them again, and check the retention of each tenant"
+            "the profiles are restored, but the tokens are not, because they are damaged in the backup: create the tokens again, and check the retention of each tenant"
         );
         Ok(restored)
     }
@@ -84,7 +84,7 @@ impl Run<'_> {
     fn check_no_server(&self) -> anyhow::Result<()> {
         match &self.evidence_of_use {
             Some(sign) => bail!(
-                "the storage is in use: {sign}. Name the tenants to restore, or stop all servers cleanly, or use an empty storage"
+                "cannot restore all tenants, because the storage is in use: {sign}. Name the tenants to restore, stop all servers cleanly, or use an empty storage"
             ),
             None => Ok(()),
         }
@@ -111,7 +111,7 @@ impl Run<'_> {
                 let with_tenants = early.iter().rfind(|manifest| find_missing(manifest).is_none());
                 *with_tenants
                     .or(early.last())
-                    .context("the backup has no snapshot from before the delete that --undo names")?
+                    .context("the backup has no snapshot from before the delete request given to --undo, so the deleted profiles cannot be restored")?
             }
         };
         let time = format_timestamp(chosen.at_ms);
@@ -122,12 +122,13 @@ impl Run<'_> {
         }
         ensure!(
             !chosen.expired.contains(DIRECTORY),
-            "the snapshot of {time} has partly expired, and contains only some tenants: restore these by name, or choose a later snapshot"
+            "the snapshot of {time} has partly expired, and contains only some tenants: restore the remaining tenants by name, or choose a later snapshot"
         );
         Ok(chosen)
     }
 
-    /// Lists the snapshot's tenants, except for those that have been erased according to any of the `directories`.
+    /// Lists the snapshot's tenants. A tenant is left out if any of the lists of tenants in `directories` shows that it was erased after
+    /// the snapshot.
     fn list_remaining_tenants<'m>(
         &self,
         chosen: &'m Manifest,
@@ -185,8 +186,8 @@ impl Run<'_> {
             self.request.report.note(note.to_owned());
             return Ok(());
         }
-        // An earlier run may have written the directory, and servers may have been started afterwards. In that case, there is nothing to
-        // do.
+        // An interrupted restore may already have written the list of tenants and tokens, and servers may have been started afterwards. If
+        // the stored list is the wanted one, leave it as it is.
         if self.evidence_of_use.is_some() {
             let stored = TenantDirectoryCopy::read(&self.request.storage.bucket).await;
             if stored.is_ok_and(|stored| stored.has_same_records(&wanted.records)) {

@@ -20,7 +20,7 @@ impl Run<'_> {
         let RestoreRequest { storage, tenants, undo, report, .. } = self.request;
         ensure!(
             undo.tokens.is_empty(),
-            "--undo token:NAME works only in a full restore, because named tenants are restored without their tokens: create a new token"
+            "--undo token:NAME works only in a full restore, because a restore of selected tenants does not restore tokens: create a new token instead"
         );
         let newest = self.history.manifests.last().context("the backup has no snapshot: check the flags --backup.…")?;
         // If the backup has no manifests, the tenants' settings come from its list of tenants and tokens, so that list must be readable.
@@ -52,8 +52,8 @@ impl Run<'_> {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
         outcomes.extend(stream::iter(&chosen).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect::<Vec<_>>().await);
-        // Recording the restore makes the next backup run accept a changed catalog. Record it only in the installation that this backup
-        // belongs to. Otherwise a different installation could overwrite the backup unnoticed.
+        // Record the restore, which makes the next backup run accept that the tenants' catalogs have changed. Do this only in the
+        // installation that the backup was taken from. Otherwise a different installation could pass that check and overwrite the backup.
         if newest.source.is_empty() || self.is_storage_of(newest) {
             self.record_restores(outcomes.iter()).await?;
         }

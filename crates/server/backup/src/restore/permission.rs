@@ -16,8 +16,8 @@ use crate::objects::Digest;
 /// The prefix of the log names under which release 0.3.0 committed restored blocks. That release did not record where the blocks came from.
 const LEGACY_LOG_PREFIX: &str = "@restore/";
 
-/// A tenant with its settings and catalog, in a snapshot or in the servers' bucket. A *life* lasts from a tenant's creation to its erasure;
-/// a later tenant with the same name is another life.
+/// A tenant with its settings and catalog, in a snapshot or in the servers' bucket. The type is called `Life` because a name can be reused
+/// after its tenant was erased. Each use is a separate tenant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Life<'a> {
     pub(super) tenant: &'a TenantId,
@@ -28,10 +28,10 @@ pub(super) struct Life<'a> {
 /// How a tenant is related to the tenant in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kinship {
-    /// Both have the same name and the same life number.
+    /// Both are the same tenant: they have the same name, and the name was not erased and reused in between.
     Same,
-    /// The tenant has received the same customer's profiles through a restore. Its deletes from before that restore do not apply to these
-    /// profiles.
+    /// An earlier restore has copied profiles of the snapshot's customer into this tenant. `earlier_deletes` are the tenant's delete
+    /// requests from before that restore, which do not apply to these profiles.
     Heir {
         earlier_deletes: BTreeSet<Ulid>,
     },
@@ -55,8 +55,8 @@ impl Life<'_> {
         if other.id() == self.id() {
             return Kinship::Same;
         }
-        // The snapshot's tenant may itself have been restored from another tenant. That tenant, and all others restored from it, belong to
-        // the same customer.
+        // The snapshot's tenant may itself have been restored from an earlier tenant. That earlier tenant belongs to the same customer, and
+        // so does every other tenant that was restored from it.
         for (ancestor, _) in self.settings.list_restore_origins() {
             if let Some(origin) = other.settings.find_restore_origin(&ancestor) {
                 return heir(&origin.earlier_deletes);
@@ -131,15 +131,15 @@ impl Target<'_> {
             Kinship::Heir { .. } => Ok(Relation::Heir),
             Kinship::Same if self.is_in_same_installation => Ok(Relation::Itself),
             _ if self.has_profiles => bail!(
-                "the storage already has data of tenant {name}, which does not come from this snapshot's tenant. \
-                 Restore it under another name with --as NAME"
+                "the storage already has data of tenant {name}, and that tenant may be a different customer than the one in the snapshot. \
+                 Restore the snapshot under another name with --as NAME"
             ),
             Kinship::PossibleHeir | Kinship::Unrelated
                 if self.has_same_name && self.has_tokens && !self.is_removal_undone =>
             {
                 bail!(
                     "the tenant was removed, and its name has new tokens, which could read the restored profiles. \
-                     If they belong to the same customer, add --undo tenant:{name}. Otherwise use --as NAME"
+                     If these tokens belong to the customer in the backup, add --undo tenant:{name}. Otherwise restore under another name with --as NAME"
                 )
             }
             _ => Ok(Relation::Empty),
@@ -162,8 +162,8 @@ pub(super) mod tests {
         serde_json::from_value(record).unwrap()
     }
 
-    /// Decides whether a snapshot of `acme` may be restored into the tenant `name`. The snapshot is of the second tenant called `acme`,
-    /// which was itself restored from the first. `facts` lists the conditions that are true, as words.
+    /// Test helper that decides whether a snapshot may be restored into the tenant `name`. The snapshot is of the second tenant named
+    /// `acme`, which was itself restored from the first. `facts` has a keyword, such as `legacy-restore`, for each condition that is true.
     fn judge(name: &str, target: &TenantSettings, facts: &str) -> Result<Relation, String> {
         let acme = TenantId::parse("acme").unwrap();
         let name = TenantId::parse(name).unwrap();

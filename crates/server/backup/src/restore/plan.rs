@@ -41,8 +41,9 @@ pub(super) enum Scope {
 /// How the restored blocks are added to the tenant's catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
-    /// The blocks keep their ids, and the catalog is written as one checkpoint. This preserves the watermarks, so a write-ahead log that is
-    /// found later is not replayed from its start. It requires that no server runs, and that the storage has no data of the tenant.
+    /// The blocks keep their ids, and the whole catalog is written at once. The catalog then still knows how much of each write-ahead log
+    /// is in blocks, so a log that is found later creates no duplicates. This requires that no server runs, and that the storage has no
+    /// data of the tenant.
     Checkpoint,
     /// The missing rows are committed as new blocks.
     Additions,
@@ -54,12 +55,13 @@ pub(super) struct Plan {
     pub(super) snapshot: TenantSnapshot,
     pub(super) target: StoredTenant,
     pub(super) relation: Relation,
-    /// The deletes whose rows the snapshot may still hold, the oldest first.
+    /// The delete requests whose matching rows may still be in the snapshot, oldest first.
     pub(super) deletes: Vec<Delete>,
-    /// The target tenant's delete requests from before it first received this customer's profiles. They do not apply to the restored
-    /// profiles.
+    /// The delete requests that the target tenant made before the snapshot's profiles were first restored into it. They do not apply to the
+    /// restored profiles.
     pub(super) earlier_deletes: BTreeSet<Ulid>,
-    /// Whether the snapshot's tenant still exists in the storage, so that all its later deletes are known.
+    /// Whether all delete requests made after the snapshot are known. That is the case if the snapshot's tenant still exists in the
+    /// servers' bucket.
     pub(super) knows_all_deletes: bool,
     pub(super) scope: Scope,
     pub(super) method: Method,
@@ -84,7 +86,8 @@ impl StoredTenant {
 }
 
 impl Run<'_> {
-    /// Plans the restore of one copy of a tenant. `directory` must be the directory of the storage, not of the backup.
+    /// Plans the restore of one backed-up copy of a tenant. `directory` must be the list of tenants and tokens of the destination, not that
+    /// of the backup.
     pub(super) async fn plan(
         &self,
         tenant: &TenantId,
@@ -140,7 +143,8 @@ impl Run<'_> {
         let deletes =
             self.read_deletes(&snapshot, version, &stored).await.context("cannot read the tenant's delete requests")?;
 
-        // If the delete ran in the target itself, restore only the profiles that it removed, not the whole snapshot.
+        // If the delete requests given to `--undo` were made in the target tenant itself, restore only the profiles that they removed, not
+        // the whole snapshot.
         let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));
         let undoes_own_deletes = !named.is_empty() && named.iter().all(|delete| target.deletes.contains(&delete.id));
         let is_established = relation != Relation::Empty && !target.settings.has_unfinished_restore();
@@ -177,15 +181,15 @@ impl Run<'_> {
     }
 
     fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
-        // Ignore the rows in write-ahead logs if they belong to the same tenant and no server is running. The next server replays them from
-        // the position that the restored catalog records.
+        // Rows in the destination's write-ahead logs do not count as existing profiles if they belong to the tenant that is being restored
+        // and no server is running. The next server replays the rows that the restored blocks do not contain.
         let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
     }
 
-    /// Whether `stored` is in the same Flamelake installation that the snapshot was taken from. The tenant must have some data there,
-    /// because an empty bucket at the old address is a new installation.
+    /// Whether the tenant `stored` is in the Flamelake installation that the snapshot was taken from. The same bucket address is not
+    /// enough: the tenant must also have data there, because an empty bucket is a new installation.
     fn is_in_same_installation(
         &self,
         stored: &StoredTenant,
@@ -226,7 +230,7 @@ impl Run<'_> {
             (Some(_), Some(error)) => Err(error),
             (Some(id), None) => {
                 bail!(
-                    "cannot undo delete {id}, because no delete request with this id was found that is newer than the snapshot: check the id, or choose an earlier snapshot with --at"
+                    "cannot undo the delete request {id}, because it does not exist or is older than the snapshot: check the id, or choose an earlier snapshot with --at"
                 )
             }
         }

@@ -21,12 +21,13 @@ const ROWS_BYTES_MAX: u64 = 32 << 20;
 pub(super) struct DeleteResult {
     /// The remaining block, or `None` if all rows were deleted.
     pub(super) block: Option<LocatedBlock>,
-    /// The objects, by key, in which the deletes have recorded what they removed. The receipts of the deletes are built from them.
+    /// The keys and contents of the objects that record which rows each delete request has removed from the block. The request's final
+    /// report (its receipt) is built from them.
     pub(super) records: Vec<(String, Bytes)>,
 }
 
 impl Transfer<'_> {
-    /// Lists the applied deletes that may match rows of the block.
+    /// Lists the delete requests that may match rows of the block. Requests that are undone are left out.
     pub(super) fn list_deletes_of<'s>(&'s self, block: &'s BlockMeta) -> impl Iterator<Item = &'s Delete> {
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         applied.filter(move |delete| delete.reaches(block) && delete.predicate.may_match(block))
@@ -58,7 +59,7 @@ impl Transfer<'_> {
         Ok(DeleteResult { block: rest, records })
     }
 
-    /// Returns a block with only these profiles.
+    /// Builds a copy of the block `source` that contains only `profiles`, which lists profile ids by series.
     pub(super) async fn keep_only(
         &self,
         source: &LocatedBlock,

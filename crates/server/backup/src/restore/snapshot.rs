@@ -76,7 +76,8 @@ impl Run<'_> {
         Ok(TenantSnapshot { tenant: tenant.clone(), at_ms, settings, catalog, blocks, documents })
     }
 
-    /// Builds temporary blocks from the write-ahead log rows that `catalog` does not cover, and adds the blocks to `catalog`.
+    /// Builds temporary blocks from the rows in write-ahead logs that are not in any block of `catalog` yet. It adds the new blocks to
+    /// `catalog`.
     pub(super) async fn build_logged_blocks(
         &self,
         logs: &Spool,

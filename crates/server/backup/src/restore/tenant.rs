@@ -152,8 +152,8 @@ impl Run<'_> {
         Ok(settings)
     }
 
-    /// Whether the restored tenant must be suspended: it was suspended in the snapshot, or it keeps its name and was suspended in its last
-    /// known state.
+    /// Whether the restored tenant must be suspended. That is the case if it was suspended in the snapshot. If it is restored under its own
+    /// name, a later suspension that is still in force counts too.
     fn was_suspended(&self, plan: &Plan) -> bool {
         let Plan { snapshot, target, .. } = plan;
         let versions = self.history.list_versions(snapshot.tenant.as_str());
@@ -252,7 +252,7 @@ impl Transfer<'_> {
     async fn finish(&self) -> anyhow::Result<()> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let Plan { snapshot, deletes, scope, .. } = self.plan;
-        // Mark the undone deletes, so that later restores do not apply them to this customer's profiles.
+        // Mark the delete requests that were undone, so that later restores do not delete the same profiles again.
         for delete in deletes.iter().filter(|delete| !delete.is_applied()) {
             let key = delete_key(&self.target.tenant, delete.id, UNDONE_FILE);
             if storage.bucket.head(&key).await?.is_none() {

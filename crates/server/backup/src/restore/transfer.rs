@@ -63,7 +63,7 @@ impl Transfer<'_> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
         ensure!(
             now.life_number() == self.target.number && !now.is_erased(),
-            "the tenant was removed during its restore"
+            "the restore has stopped, because the tenant was removed during its restore"
         );
         Ok(())
     }

@@ -16,9 +16,9 @@ pub struct UndoList {
 
 impl UndoList {
     /// Adds the id of a delete, `token:NAME` or `tenant:NAME`.
-    pub fn add(&mut self, text: &str) -> anyhow::Result<()> {
+    pub fn add(&mut self, flag_value: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.
-        let (kind, name) = text.trim().split_once(':').unwrap_or(("delete", text.trim()));
+        let (kind, name) = flag_value.trim().split_once(':').unwrap_or(("delete", flag_value.trim()));
         let is_known = match kind.to_ascii_lowercase().as_str() {
             "delete" => name.parse().ok().map(|id| self.deletes.insert(id)),
             "token" => Some(self.tokens.insert(name.to_owned())),
@@ -27,6 +27,6 @@ impl UndoList {
         };
         is_known
             .map(drop)
-            .with_context(|| format!("--undo {text:?}: expected the id of a delete, token:NAME or tenant:NAME"))
+            .with_context(|| format!("invalid --undo {flag_value:?}: expected the id of a delete request, token:NAME or tenant:NAME"))
     }
 }

@@ -49,7 +49,7 @@ impl Command {
         };
         let tenants: BTreeSet<_> = words[1..].iter().map(|name| parse_tenant(name)).collect::<Result<_, _>>()?;
         if matches!(action, Action::Restore { new_name: Some(_), .. }) && tenants.len() != 1 {
-            bail!(ExitError::usage_error("--as renames one tenant: write flamelake admin restore TENANT --as NAME"));
+            bail!(ExitError::usage_error("--as requires exactly one tenant: write flamelake admin restore TENANT --as NAME"));
         }
         Ok(Some(Self { tenants, action }))
     }
@@ -76,7 +76,8 @@ fn take_restore(flags: &mut Flags) -> anyhow::Result<Action> {
     }
     let parse =
         |text: String| parse_time(&text, now_ms()).map_err(|why| ExitError::usage_error(format!("--at: {why}")));
-    // A time without fractional seconds includes snapshots from that whole second.
+    // If `--at` is a whole second, extend it to the end of that second. For example, 10:00:00 then selects a snapshot taken at
+    // 10:00:00.250.
     let at_ms = flags.take("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
     Ok(Action::Restore { at_ms, new_name: flags.take("as").map(|name| parse_tenant(&name)).transpose()?, undo })
 }

@@ -104,7 +104,8 @@ fn encode_report(report: &pprof::Report, symbols: &OwnSymbols, timing: ProfileTi
     for (frames, count) in &report.data {
         let stack = frames.frames.iter().map(|location| {
             let mut lines: Vec<Line> = location.iter().map(line).collect();
-            // The last line is the function into which the others were inlined. The symbol table has its full name.
+            // A code location has one entry for each inlined function. The last entry is the function into which the others were inlined,
+            // and only its full name is in the symbol table.
             if let (Some(last), Some(name)) = (lines.last_mut(), address(location).and_then(|at| names.get(&at))) {
                 last.function = name.to_string();
             }

@@ -24,7 +24,7 @@ pub(super) type Measure = (&'static str, &'static str);
 pub(super) struct ProfileTiming {
     pub(super) time_nanos: i64,
     pub(super) duration_nanos: i64,
-    /// The amount of the period type that one sample stands for.
+    /// The sampling period: how much one sample stands for, such as the nanoseconds of CPU time between two samples.
     pub(super) period: i64,
 }
 

@@ -1,7 +1,8 @@
-//! A single server's ownership of its bucket. It ends when another server writes the next numbered record in `server/`.
+//! A single server's exclusive right to use its bucket. It ends when another server takes over by writing the next numbered record in
+//! `server/`.
 //!
-//! Each query checks the ownership after the query has arrived. So no clocks are involved, and a replaced server never returns a result
-//! that lacks the rows of the server that replaced it.
+//! The server checks for such a record after each query arrives, so it does not rely on clocks. A replaced server therefore never returns a
+//! result that lacks the rows of its successor.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,10 +33,11 @@ const REPLACED: &str = "another server without ring.etcd.endpoints has taken ove
 pub(crate) struct Ownership {
     bucket: Bucket,
     clock: SharedClock,
-    /// The number of the newest record in `server/` that this server has written, or has found at startup. A record with the next number
-    /// means that another server has taken over.
+    /// The number of the latest ownership record in `server/` that this server has written or has found at startup. If a record with the
+    /// next number exists, another server has taken over.
     number: AtomicU64,
-    /// `false` for a folder, whose lock keeps other servers out.
+    /// Whether another server can take over the storage while this one runs. It is `false` if the storage is a folder, because a lock then
+    /// keeps other servers out.
     can_be_replaced: bool,
     replaced: CancellationToken,
 }
@@ -106,8 +108,8 @@ impl Ownership {
     }
 }
 
-/// A server that takes over the bucket closes this server's write-ahead log. The ingester would then open a new log, which no server would
-/// ever read. This implementation prevents that by waiting for as long as the ownership cannot be confirmed.
+/// Keeps a replaced server from opening a new write-ahead log. A server that takes over the bucket closes this server's log, and the
+/// ingester then asks to register again. A new log would never be read, so this implementation blocks until the ownership is confirmed.
 #[async_trait]
 impl RingRegistrar for Ownership {
     async fn register_again(&self) {

@@ -1,4 +1,5 @@
-//! The numbered records in `server/`, by which single servers succeed each other on a bucket (docs/design/log.md#records-of-single-servers).
+//! The numbered ownership records in the bucket's folder `server/` (docs/design/log.md#records-of-single-servers). A server that runs
+//! without a cluster takes over the bucket by writing the next record.
 
 use anyhow::{Context as _, ensure};
 use flamelake_object_storage::{Bucket, PutOutcome, StorageError};
@@ -8,8 +9,8 @@ use super::disk::LogDisk;
 
 const FORMAT: u32 = 1;
 const FOLDER: &str = "server/";
-/// The number of records in `server/` that are kept. A server learns that it was replaced by finding the record after its own. So that
-/// record must still exist when a suspended process resumes.
+/// The number of ownership records in `server/` that are kept. A server learns that it was replaced by finding the record that follows its
+/// own. The number is high so that this record still exists when a process resumes after a long pause.
 const RECORDS_KEPT: usize = 1000;
 
 /// The information that a server leaves for its successor.

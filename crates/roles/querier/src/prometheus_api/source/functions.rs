@@ -27,8 +27,8 @@ impl ProfileSource<'_> {
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let first = selection.range.start();
-        // As in function tables, the self value of a goroutine goes to the innermost function outside Go's runtime. Totals still include
-        // the runtime's functions.
+        // Decide which function gets a stack's value as its self value. In goroutine profiles, that is the innermost function outside Go's
+        // runtime, as in the function tables of reports. Costs that include callees are still reported for the runtime's functions.
         let owner = match selected.metric {
             Metric::FunctionSelf => SelfValueOwner::OutsideRuntime,
             Metric::Function | Metric::Profile => SelfValueOwner::Innermost,
@@ -45,8 +45,8 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Picks the one matcher on the function name that ingesters and store-gateways apply. It selects a superset of the functions that satisfy
-/// all matchers.
+/// Picks one of the matchers on the function name, because ingesters and store-gateways can apply only one. They may therefore return too
+/// many functions, and the querier applies the other matchers afterwards.
 fn function_match(matchers: &[Matcher]) -> Result<FunctionSelector, StatusError> {
     let with = |op: MatchOp| matchers.iter().find(|matcher| matcher.op() == op);
     if let Some(matcher) = with(MatchOp::Equal) {
@@ -58,7 +58,8 @@ fn function_match(matchers: &[Matcher]) -> Result<FunctionSelector, StatusError>
     }
 }
 
-/// Builds the series from the points after `first`, and sums those with equal labels.
+/// Converts the per-function series in `answer` to PromQL series, and adds up those that have equal labels. Points at or before the
+/// timestamp `first` are dropped.
 fn series(
     selected: &SelectedMetric,
     labels: &LabelProjection,

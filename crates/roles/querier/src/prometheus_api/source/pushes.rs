@@ -24,7 +24,8 @@ pub(super) struct Pushes {
 }
 
 impl ProfileSource<'_> {
-    /// Reads the pushes in a range. Consecutive pushes may be combined into one period, but never across a multiple of `step_ms`.
+    /// Reads when each selected process pushed profiles in `range`. Consecutive pushes may be reported as one period, but a period never
+    /// crosses a multiple of `step_ms`.
     pub(super) async fn pushes(
         &self,
         selected: &SelectedMetric,
@@ -62,7 +63,8 @@ impl Pushes {
         self.processes.iter().flat_map(|process| &process.labels).map(|label| &*label.name).collect()
     }
 
-    /// Returns the stored labels of the process that sent a series with these exposed labels.
+    /// Finds the process that sent a series. `exposed` has the labels of the series as PromQL shows them. The result has the labels of the
+    /// process under their stored names.
     pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
         let metric = self.selected.metric;
         let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
@@ -70,8 +72,8 @@ impl Pushes {
             .process_labels_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
     }
 
-    /// Returns the PromQL labels of the series that has only the labels of `process`, and no labels of single samples. Returns `None` if
-    /// the selector excludes that series.
+    /// Returns the PromQL labels of a process's base series, or `None` if the selector excludes it. The base series has only the labels of
+    /// the process, without any labels that vary between samples.
     pub(super) fn plain_series(&self, process: &Labels) -> Option<Labels> {
         // Skip the matchers on internal labels. The query that found the process has already applied them, and `process` does not include
         // these labels.
@@ -81,7 +83,7 @@ impl Pushes {
             .then(|| self.exposed(process))
     }
 
-    /// Returns the exposed labels of a process, with the profile type.
+    /// Converts the stored labels of a process to the labels that PromQL shows, and adds the profile type.
     pub(super) fn exposed(&self, process: &Labels) -> Labels {
         let mut stored = LabelsBuilder::from_labels(process);
         stored.set(label_name::PROFILE_TYPE, &self.profile_type);

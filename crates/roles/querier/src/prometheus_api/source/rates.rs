@@ -1,8 +1,8 @@
-//! Loads amounts, such as CPU time, for PromQL's `rate`. Each profile is weighted by the time that it stands for, as in all other APIs
-//! (docs/concepts.md#rate).
+//! Loads values that add up over time, such as CPU time, for PromQL's `rate`. As in all other APIs, a profile that covers 10 seconds of
+//! every minute counts six times (docs/concepts.md#rate).
 //!
-//! Values are read per process and per *cell*, which is a time bucket of fixed length. [`windows`] spreads them over the windows of the
-//! query, such as `[5m]`. Cells start at multiples of their length since 1970, so queries with different steps see the same cells.
+//! Values are read per process and per *cell*, which is a time bucket of fixed length. [`windows`] distributes them over the windows of the
+//! query, such as `[5m]`. Cells are aligned to the Unix epoch, so queries with different steps see the same cells.
 
 mod windows;
 
@@ -23,9 +23,11 @@ use super::{ProfileSource, selection_of};
 use crate::merge::run_blocking;
 use crate::prometheus_api::metrics::SelectedMetric;
 
-/// The longest range for which each push is read individually instead of being summed into cells of time.
+/// Up to this length of the query's range, each pushed profile is read individually. For longer ranges, profiles are summed per time
+/// bucket.
 const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
-/// The possible lengths of a cell of time. The longer ones align with the precomputed sums (rollups) in blocks.
+/// The possible lengths of the time buckets (cells) in which values are read. The longer ones match the periods for which blocks have
+/// precomputed sums.
 const CELLS_MS: [i64; 10] = [
     SECOND_MS,
     5 * SECOND_MS,
@@ -42,11 +44,12 @@ const CELLS_MS: [i64; 10] = [
 const CELLS_PER_WINDOW: i64 = 12;
 /// If the range would have more time buckets (cells) than this, longer ones are used, up to the length of the PromQL window.
 const CELLS_MAX: i64 = 3000;
-/// `increase` warns if the durations of the profiles cover less than this fraction of the time that they represent.
+/// PromQL's `increase` returns a warning if the profiler was measuring for less than this fraction of the time. The result then
+/// underestimates the real usage.
 const MEASURED_MIN: f64 = 0.9;
 
-/// Returns how much extra time `rate` reads before its first window and after its last one. An earlier profile can extend into the first
-/// window, and a later push determines how long the last profile counts.
+/// Returns how much extra time PromQL's `rate` must read before its first window and after its last one. A profile that began earlier can
+/// extend into the first window. The last profile counts until the next push, so the time of that push is needed too.
 pub(super) fn margin_ms(load: &SampleLoadRequest) -> i64 {
     load.window_ms().clamp(15 * MINUTE_MS, HOUR_MS)
 }
@@ -75,8 +78,8 @@ impl Resolution {
 }
 
 impl ProfileSource<'_> {
-    /// Loads the amount, such as the CPU time, that one profile type has in each PromQL window. If the durations or push times of the
-    /// profiles are unknown, it loads their plain sums instead.
+    /// Loads the total of one profile type, such as the CPU time, in each PromQL window, extrapolated over the gaps between profiles. If
+    /// the durations or push times of the profiles are unknown, it loads plain sums instead.
     pub(super) async fn rates(
         &self,
         selected: &SelectedMetric,
@@ -142,7 +145,8 @@ impl ProfileSource<'_> {
     ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
         let cell_ms = resolution.cell_ms;
         let margin = margin_ms(load);
-        // Values are read in whole time buckets of `cell_ms`, so align the range for the push times to these buckets too.
+        // The values will be read in whole time buckets of `cell_ms`. The push times must cover the same profiles, so align their range to
+        // these buckets too.
         let visible = self.visible_range(load.after - margin - cell_ms, cell_end(load.until + margin, cell_ms));
         let whole =
             |range: TimeRange| TimeRange::new(TimestampMs(cell_end(range.start().0 - 1, cell_ms) + 1), range.end());
@@ -172,8 +176,8 @@ impl ProfileSource<'_> {
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let names = self.group_by(metric, load, &selection, known).await?;
         let sample_labels = pushes.sample_labels.names();
-        // The query for push times has already returned the total of each process. If nothing finer is needed, do not read the profiles a
-        // second time.
+        // Reading the push times has also returned the total of each process's profiles. That is enough unless the query needs functions or
+        // labels of single samples, so avoid a second read if possible.
         let has_totals =
             !metric.has_function() && names.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
         let keys = cohort_names(&pushes, &names, resolution.by_process || has_totals);
@@ -198,15 +202,16 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Returns the last millisecond of the cell that contains a time.
+/// Returns the last millisecond of the time bucket that contains `time_ms`. Buckets are `cell_ms` long.
 fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
     (time_ms.div_euclid(cell_ms) + 1) * cell_ms - 1
 }
 
-/// Returns the stored and the exposed name of each label that distinguishes cohorts. A cohort is a set of processes whose values are read
-/// as one sum and weighted together.
+/// Returns the labels by which processes are grouped into cohorts, each with its name in storage and its name in PromQL. A cohort is a set
+/// of processes whose values are read as one sum.
 fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
-    // The name of the service is always needed, because each service has its own sample labels.
+    // Always group by the service name. Which labels identify a process, and which vary between its samples, differs from service to
+    // service.
     let is_key = |name: &&str| {
         by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
     };
@@ -223,18 +228,18 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
 struct Weighing {
     /// The stored names of the labels that identify a cohort, which is a set of processes whose values are read as one sum.
     keys: Vec<String>,
-    /// The exposed names of the labels that the query needs, except `function`.
+    /// The PromQL names of the labels that the result must have, except `function`.
     wanted: Vec<String>,
     /// The PromQL names of the labels that were read only to find out which processes sent a series. They are removed from the result.
     unwanted: Vec<String>,
-    /// If true, the values are the profile totals that came with the push times, and no samples were read.
+    /// If true, no samples were read. The values are then the totals of whole profiles, which were returned together with their push times.
     has_totals: bool,
     cell_ms: i64,
     samples_max: usize,
 }
 
-/// A set of processes that are read as one sum, and the values that they contribute to a series. Each value is stamped with the end of its
-/// time bucket.
+/// The part of a series that comes from one set of processes: the set, and the sum of its values in each time bucket. The timestamp of a
+/// value is the end of its bucket.
 type Contribution<'a> = (&'a Cohort, Arc<[TimedValue]>);
 
 impl Weighing {
@@ -281,8 +286,10 @@ impl Weighing {
         Ok(all)
     }
 
-    /// Returns the totals of a process's profiles as points. Totals other than 0 are included only if `has_totals` is set, because the
-    /// samples provide them otherwise. Totals of 0 are included so that an idle process gets the rate 0.
+    /// Returns the totals of one process's profiles as points of a series.
+    ///
+    /// Totals of 0 are returned if the selector matches the process, so that an idle process gets the rate 0. Other totals are returned
+    /// only if `has_totals` is set. Otherwise they are read from the samples, and would count twice.
     fn totals(&self, pushes: &Pushes, process: &ProcessPushes) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&PushPeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };

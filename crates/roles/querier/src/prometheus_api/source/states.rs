@@ -1,8 +1,8 @@
-//! Loads states (gauge-like values), such as memory in use. If a process pushes a profile that lacks one of its series, that series gets
-//! the value 0 at that time.
+//! Loads gauge-like values, such as memory in use, which are called states here. If a process pushes a profile that has no sample for one
+//! of its series, that series gets the value 0 at that time.
 //!
-//! A series exists in a PromQL window only if it has a sample in that window, so that instant and range queries agree. If a process has no
-//! series in a window, it gets one series of zeros. That requires a selector which determines the labels of this series.
+//! A series appears in a PromQL window only if it has a real sample in that window. This makes instant and range queries agree. A process
+//! without any matching sample in a window gets one series of zeros, provided that the selector determines the labels of that series.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ impl ProfileSource<'_> {
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let single = SampleLoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
-            // There are too many samples to read them one by one. Read their sums instead, and add no zeros. This query only adds up the
-            // samples, so the result is the same.
+            // There are too many samples to read them one by one, so read their sums instead and insert no zeros. The PromQL expression
+            // only adds up the samples, so the zeros would not change its result.
             Err(error) if error.code == ErrorCode::ResourceExhausted && single != *load => {
                 self.load_metric(selected, load).await
             }
@@ -51,7 +51,8 @@ impl ProfileSource<'_> {
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
         let between = count_gaps();
         let series = self.load_metric(selected, load).await?;
-        // If some values could not be read, add no zeros, because a missing value would wrongly be reported as 0.
+        // Check whether some data was unreadable for the values, but not for the push times. If so, insert no zeros, because the unreadable
+        // values would wrongly be reported as 0.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
         if has_own_gap(&self.caller.excluded.lock()) {
             return Ok(series);
@@ -66,23 +67,26 @@ impl ProfileSource<'_> {
     }
 }
 
-/// The parameters for filling the gaps of state series with zeros.
+/// The parameters for inserting zeros into gauge-like series, such as memory in use, at pushes that have no sample for the series.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
     /// Pushes up to this time, in Unix milliseconds, are too early for every window of the query.
     after: i64,
     window_ms: i64,
-    /// Whether the selector is inside a subquery. A subquery combines many windows, so it needs the zeros of all of them.
+    /// Whether the selector is inside a PromQL subquery. A subquery combines the results of many windows, so every push without a sample
+    /// must get a zero.
     in_subquery: bool,
     samples_max: usize,
 }
 
-/// The pushes and series of the processes that have the same exposed labels, such as the sessions of one pod.
+/// The push times and series of the processes that PromQL cannot distinguish, because they have the same visible labels. An example is a
+/// process that restarts within one pod.
 #[derive(Debug, Default)]
 struct Sender {
     times: Vec<i64>,
     series: Vec<RangeSeries>,
-    /// The labels of the all-zero series that is returned if the process has no matching samples in a window.
+    /// The labels of a series that is always 0. It is returned for each PromQL window in which the process pushed profiles but has no
+    /// matching samples.
     default_series: Option<Labels>,
 }
 
@@ -130,8 +134,10 @@ impl Filling {
         senders
     }
 
-    /// Adds a zero at each time in `pushes` at which `series` has no sample. If `unless` is set, the series also exists in every window
-    /// that contains none of these times ([`SeriesExistence::unless`]).
+    /// Returns `series` with a zero at each time in `pushes` at which it has no sample.
+    ///
+    /// A series normally appears only in the PromQL windows in which it has a real sample. If `unless` is set, it also appears in every
+    /// window that contains none of the times in `unless` ([`SeriesExistence::unless`]).
     fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
         let presence = SeriesExistence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
@@ -153,8 +159,8 @@ impl Filling {
     }
 }
 
-/// Returns the labels of the single series that the selector can match for a process. Returns `None` if that is ambiguous, as with a
-/// regular expression on function names.
+/// Returns the labels for the series of zeros that a process gets if it has no matching samples. Returns `None` if the selector does not
+/// determine these labels, for example because it matches function names with a regular expression.
 fn default_series(pushes: &Pushes, process: &Labels) -> Option<Labels> {
     let SelectedMetric { metric, function, .. } = &pushes.selected;
     let mut labels = LabelsBuilder::from_labels(&pushes.plain_series(process)?);

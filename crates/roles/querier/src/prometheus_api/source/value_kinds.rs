@@ -35,8 +35,8 @@ impl ProfileSource<'_> {
         if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
             return Ok(value_kinds);
         }
-        // A few clients declare that their custom profile types hold states, like memory in use. A cheap label query finds the types that
-        // may be declared so. Reading the pushes of each type then confirms it.
+        // A client can declare that its custom profile type is a gauge, like memory in use. First use a cheap label query to find the types
+        // that may have this declaration. Then read the pushes of each such type to confirm it.
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
@@ -56,11 +56,13 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Returns a warning if a PromQL function gets profile types with the wrong kind of value. A type holds either amounts, such as CPU time,
-/// or states, such as memory in use.
+/// Checks that a PromQL function is applied to suitable profile types, and returns a warning if it is not. A type holds either amounts,
+/// such as CPU time, or states, such as memory in use.
 ///
-/// For a function that requires states, the types with amounts are removed, and it is an error if no type remains. `rate` and `increase`
-/// require amounts but keep the types with states, because rules written for an earlier release must not begin to fail.
+/// If the function requires states, the types with amounts are removed from `value_kinds`. It is an error if no type remains.
+///
+/// `rate` and `increase` require amounts, but types with states only cause a warning. Rules that worked with an earlier Flamelake release
+/// must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
     demand: ValueKindRequirement,

@@ -1,6 +1,7 @@
-//! Spreads the values of profiles over the time that they stand for, and adds up what falls into each PromQL window, such as `[5m]`.
+//! Computes the amount, such as the CPU time, that falls into each PromQL window, such as `[5m]`. The value of each profile is spread
+//! evenly over the time that the profile stands for.
 //!
-//! The computation does not depend on which processes share a series. So the rates of pods that start and stop add up correctly.
+//! The result does not depend on how processes are grouped into series. So the rates of pods that start and stop add up correctly.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,26 +11,29 @@ use flamelake_promql::{EvaluationTimes, TimedValue};
 
 /// How long after its end a profile may arrive before its process counts as stopped.
 const DELIVERY_MS: i64 = 15_000;
-/// A new process replaces an old one even if it began this much before the old one ended.
+/// A new process of a service counts as the replacement of an old one if it began after the old one's last profile ended. The two may
+/// overlap by up to this many milliseconds.
 const HANDOVER_MS: i64 = 1000;
-/// Profiles count as filling a window if they cover all but `1 / JITTER_PARTS` of it, because push intervals vary a little.
+/// The tolerance for deciding whether profiles fill a PromQL window. With 50, they may miss 1/50 of the window, because push intervals vary
+/// a little.
 const JITTER_PARTS: i64 = 50;
-/// The maximum number of runs of pushes over which one value of a time bucket is spread. More runs are replaced by their average, which
-/// bounds the computation per value.
+/// The value of a time bucket is spread over the periods in which its processes pushed profiles. If there are more periods than this, their
+/// average is used instead, which bounds the computation.
 const PORTIONS_MAX: usize = 16;
-/// Amounts are added as fixed-point integers in units of 2^-40. Integer addition is exact, so a window's amount is the same however the
-/// edges of other windows divide it.
+/// The scale of the fixed-point integers in which amounts are added: 1.0 is stored as 2^40. Integer addition has no rounding errors, so the
+/// amount in a PromQL window does not depend on the other windows of the query.
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
 
-/// A run of consecutive pushes of one process, and the time `(from, until]` over which their total value is spread.
+/// A period in which one process pushed profiles without interruption. The total value of these profiles is spread evenly over the time
+/// `(from, until]`.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     first_ms: i64,
     last_ms: i64,
     from: i64,
     until: i64,
-    /// The end of the time that the received profiles stand for. `until` can be later, because it is extended while the next profile is
-    /// still expected.
+    /// The time up to which the profiles that have arrived provide data. `until` can be later, because the last rate is extrapolated while
+    /// the next profile is still expected.
     known_until: i64,
     /// For how many milliseconds the profiler was measuring. It is less than `until - from` if there are gaps between the profiles.
     measured_ms: f64,
@@ -39,7 +43,7 @@ struct Span {
 impl Span {
     fn of(period: &PushPeriod) -> Self {
         let PushPeriod { first_ms, last_ms, sum, .. } = *period;
-        // Profiles without a duration count in full at their own times.
+        // If the profiles have no duration, their value is not extrapolated. It is assigned to the time from the first push to the last.
         let is_timed = period.represented_duration_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
         // Profile durations are whole nanoseconds. Rounding to nanoseconds removes the floating-point error of `weight`, so that a rate of
@@ -54,7 +58,8 @@ impl Span {
         (self.until - self.from) as f64 / self.measured_ms
     }
 
-    /// Merges several runs of pushes of one process into a single run with the same weighted total. `spans` must not be empty.
+    /// Merges several periods of pushes of one process into a single period. The extrapolated total value stays the same. `spans` must not
+    /// be empty.
     fn join(spans: &[Self]) -> Self {
         let from = spans.iter().fold(i64::MAX, |from, span| from.min(span.from));
         let until = spans.iter().fold(i64::MIN, |until, span| until.max(span.until));
@@ -81,9 +86,11 @@ fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
 pub(super) struct Spans(Vec<Vec<Span>>);
 
 impl Spans {
-    /// Builds the spans of all processes. A profile arrives only after it ends, so every graph would drop near the present. To avoid that,
-    /// a process keeps its last rate until its next profile is overdue. This does not apply to a process with a single profile, or once a
-    /// new process of the service has replaced it.
+    /// Builds the periods in which each process pushed profiles.
+    ///
+    /// A profile arrives only after it has ended, so every graph would drop near the present. To avoid that, the last period of a process
+    /// is extended until its next profile is overdue. It is not extended if the process has sent only one profile, or if a new process of
+    /// the service has replaced it.
     pub(super) fn new(processes: &[ProcessPushes], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
@@ -110,7 +117,8 @@ impl Spans {
         self.0.iter().flatten()
     }
 
-    /// Returns the times of the first and the last push whose profile counts in the time that the PromQL windows cover.
+    /// Finds the profiles that contribute to any of the PromQL windows, and returns the times at which the first and the last of them were
+    /// pushed.
     pub(super) fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
         let start = *windows.edges.first()?;
         let end = *windows.edges.last()?;
@@ -118,7 +126,8 @@ impl Spans {
         Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
     }
 
-    /// Combines the processes with the indices `members`, whose values are read as one sum per time bucket of `cell_ms`.
+    /// Builds the [`Cohort`] of the processes at the indices `members`. A cohort is a set of processes whose values are read as one sum per
+    /// time bucket of `cell_ms`.
     pub(super) fn cohort(&self, members: &[usize], cell_ms: i64) -> Cohort {
         let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
         let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
@@ -136,7 +145,7 @@ fn service_of(process: &ProcessPushes) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
-/// Describes how a part of one time bucket's value is spread over time. Each millisecond in `(from, until]` gets the bucket's value divided
+/// A time interval that receives a part of one time bucket's value. Each millisecond in `(from, until]` receives the bucket's value divided
 /// by `divisor`.
 #[derive(Clone, Copy, Debug)]
 struct Portion {
@@ -147,8 +156,8 @@ struct Portion {
 }
 
 impl Portion {
-    /// Divides the value of the time bucket `cell` among the runs of pushes in it, in proportion to their totals. `processes` has the runs
-    /// of each process.
+    /// Divides the value of the time bucket `cell` among the periods in which processes pushed profiles during that bucket. Each period
+    /// gets a part in proportion to its total. `processes` has the periods of each process.
     fn of_cell(cell: i64, processes: &[&[Span]]) -> Vec<Self> {
         let mut spans = processes.concat();
         if spans.len() > PORTIONS_MAX {
@@ -169,7 +178,8 @@ impl Portion {
         vec![Self { cell, from, until: from + length as i64, divisor: length / mean(&spans, Span::weight) }]
     }
 
-    /// Returns how much of `value` this portion has contributed by `time_ms`, multiplied by `FIXED_ONE`.
+    /// Returns the amount that this interval has received up to `time_ms`, if its time bucket has the value `value`. The result is a
+    /// fixed-point number, scaled by `FIXED_ONE`.
     fn accrued(&self, value: f64, time_ms: i64) -> i128 {
         let elapsed = time_ms.clamp(self.from, self.until) - self.from;
         (value * elapsed as f64 / self.divisor * FIXED_ONE) as i128
@@ -202,10 +212,10 @@ pub(super) struct Windows {
 }
 
 impl Windows {
-    /// Builds one window of `window_ms` for each evaluation time in `ends`.
+    /// Builds one window of length `window_ms` for each evaluation time in `ends`.
     ///
-    /// A window that begins before its first profile is shifted to begin with that profile, if its profiles are long enough to fill it. So
-    /// five one-minute profiles give their full rate in a five-minute window, wherever the first one begins.
+    /// If no profile covers the start of a window, the window is moved forward to its first profile. This happens only if the profiles are
+    /// long enough to fill it. So five one-minute profiles give their full rate in a five-minute window, whenever the first one begins.
     pub(super) fn new(ends: EvaluationTimes, window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
@@ -233,10 +243,11 @@ impl Windows {
         Self { edges, windows }
     }
 
-    /// Returns the evaluation time and the amount of each window into which any value falls. The timestamp of an input value only
-    /// identifies its time bucket.
+    /// Distributes `values` over the PromQL windows. Returns the evaluation time and the total of each window that has received any value.
+    /// The timestamp of an input value is used only to find its time bucket.
     pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, TimedValue)>) -> Vec<TimedValue> {
-        // For each window boundary in `edges`: the amount since the previous boundary, and how many parts of values have contributed to it.
+        // One entry for each interval between two consecutive window boundaries in `edges`. It has the amount in the interval, and the
+        // number of contributions to that amount.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
         for (cohort, (time_ms, value)) in values {
             for portion in cohort.portions_at(time_ms) {
