@@ -103,7 +103,11 @@ async fn every_way_of_sending_is_found() -> anyhow::Result<()> {
     let (status, _, body) = client.post("/v1development/profiles", &headers, Vec::new()).await?;
     ensure!(status == 400, "an empty request: {status} {}", String::from_utf8_lossy(&body));
     let message = Status::decode(&body[..])?.message;
-    ensure!(message == "invalid OTLP profiles: the request has no resource profiles", "{message}");
+    ensure!(
+        message
+            == "invalid OTLP profiles: the request has no resource profiles: its field `resource_profiles` is empty",
+        "{message}"
+    );
     let (status, _, _) = client.post("/v1development/profiles", &[("content-type", "text/plain")], Vec::new()).await?;
     ensure!(status == 415, "another content type: {status}");
     let (status, _, _) = server.client().post("/v1development/profiles", &headers, export("x").encode_to_vec()).await?;

@@ -56,7 +56,9 @@ pub(crate) enum FetchError {
     Slow(String),
     #[error("the program has no profile at this path ({0})")]
     Missing(String),
-    #[error("the program refused the request ({0}): specify its token with --target-token-file, or in the file of targets")]
+    #[error(
+        "the program refused the request ({0}): specify its token with --target-token-file, or in the file of targets"
+    )]
     Denied(StatusCode),
     /// A Go program can take only one CPU profile at a time.
     #[error("the program is already being profiled by another tool")]
@@ -175,7 +177,11 @@ impl Endpoint {
         };
         let mut response = request.send().await.map_err(failure)?;
         let body = read_at_most(&mut response, RESPONSE_BYTES_MAX).await.map_err(failure)?;
-        let body = body.ok_or_else(|| FetchError::Failed(format!("the program sent more than {RESPONSE_BYTES_MAX} bytes, which is the size limit of a profile")))?;
+        let body = body.ok_or_else(|| {
+            FetchError::Failed(format!(
+                "the program sent more than {RESPONSE_BYTES_MAX} bytes, which is the size limit of a profile"
+            ))
+        })?;
         if response.status().is_success() { Ok(body.into()) } else { Err(refusal(response.status(), &body)) }
     }
 }

@@ -48,7 +48,11 @@ pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
     let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
     let text = trim_blank_lines(&text);
-    ensure!(!text.is_empty(), "{flag} {}: the file is empty, but it must contain the token or password", file.display());
+    ensure!(
+        !text.is_empty(),
+        "{flag} {}: the file is empty, but it must contain the token or password",
+        file.display()
+    );
     Ok(Some(Secret::new(text)))
 }
 

@@ -58,7 +58,8 @@ impl Client {
     /// Dismisses a finding, or restores a dismissed one.
     pub async fn set_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
         let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
-        self.fetch_findings(Method::POST, route, FindingParameters { id: finding_id.to_owned(), ..Default::default() }).await
+        self.fetch_findings(Method::POST, route, FindingParameters { id: finding_id.to_owned(), ..Default::default() })
+            .await
     }
 
     /// Lists the releases of a service. With a version, the list has exactly that release.

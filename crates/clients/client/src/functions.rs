@@ -24,7 +24,11 @@ pub struct FunctionSearch<'a> {
 impl Client {
     /// Finds functions by name in the given profile types, or in all types if `profile_types` is empty.
     #[boxed]
-    pub async fn functions(&self, search: &FunctionSearch<'_>, profile_types: &[String]) -> Result<FunctionList, CallError> {
+    pub async fn functions(
+        &self,
+        search: &FunctionSearch<'_>,
+        profile_types: &[String],
+    ) -> Result<FunctionList, CallError> {
         let mut found = FunctionList::default();
         // The route accepts at most one profile type, so send one request per type.
         for at in 0..profile_types.len().max(1) {

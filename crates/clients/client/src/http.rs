@@ -191,7 +191,10 @@ impl Client {
                     .context("the query is too long for a URL: shorten its selector or filter")?;
                 let (parts, body) = routes.clone().oneshot(request).await?.into_parts();
                 let body = axum::body::to_bytes(body, IN_PROCESS_BYTES_MAX).await;
-                Response::from_parts(parts, body.context("the query result is too large: select fewer series or a shorter time range")?)
+                Response::from_parts(
+                    parts,
+                    body.context("the query result is too large: select fewer series or a shorter time range")?,
+                )
             }
         };
         let Warnings { range_cut, partial, includes_reports } = &*self.warnings;

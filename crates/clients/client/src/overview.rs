@@ -23,15 +23,26 @@ impl Client {
 
     /// Looks for a trace id, a span id or a `traceparent` in the services of a selector.
     #[boxed]
-    pub async fn find_trace(&self, trace_or_span_id: &str, selector: &str, range_ms: [i64; 2]) -> Result<TraceReport, CallError> {
+    pub async fn find_trace(
+        &self,
+        trace_or_span_id: &str,
+        selector: &str,
+        range_ms: [i64; 2],
+    ) -> Result<TraceReport, CallError> {
         self.fetch_in_range("traces", &[("id", trace_or_span_id), ("query", selector)], range_ms).await
     }
 
     /// Asks the server why a query found nothing. Returns `None` if the request fails or the server has no explanation.
     #[boxed]
-    pub async fn fetch_empty_reason(&self, profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Option<EmptyReason> {
+    pub async fn fetch_empty_reason(
+        &self,
+        profile_type: &str,
+        selector: &str,
+        range_ms: [i64; 2],
+    ) -> Option<EmptyReason> {
         let query = format!("{profile_type}{selector}");
-        let found: EmptyReason = self.fetch_in_range("readings/why-empty", &[("query", &query)], range_ms).await.ok()?;
+        let found: EmptyReason =
+            self.fetch_in_range("readings/why-empty", &[("query", &query)], range_ms).await.ok()?;
         (!found.reason.is_empty()).then_some(found)
     }
 

@@ -266,7 +266,8 @@ impl QueryClient {
         let mut values = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
         for [start, end] in self.split_time_range()? {
-            let request = LabelValuesRequest { name: label_name.to_owned(), matchers: vec![selector.clone()], start, end };
+            let request =
+                LabelValuesRequest { name: label_name.to_owned(), matchers: vec![selector.clone()], start, end };
             let answer: LabelValuesResponse =
                 self.client.call(&format!("{QUERIER_SERVICE}/LabelValues"), &request).await?;
             values.extend(answer.names);
@@ -405,7 +406,12 @@ impl QueryClient {
 impl Client {
     /// Lists the distinct combinations of values of some labels, or of all labels if `wanted_label_names` is empty.
     #[boxed]
-    pub async fn series(&self, selector: &str, wanted_label_names: &[&str], range_ms: [i64; 2]) -> Result<Vec<Labels>, CallError> {
+    pub async fn series(
+        &self,
+        selector: &str,
+        wanted_label_names: &[&str],
+        range_ms: [i64; 2],
+    ) -> Result<Vec<Labels>, CallError> {
         let label_names = wanted_label_names.iter().map(|name| (*name).to_owned()).collect();
         let request =
             SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range_ms[0], end: range_ms[1] };

@@ -53,7 +53,12 @@ pub struct ReadingsRequest {
 impl ReadingsRequest {
     /// Creates a request for only the total cost of the selected profiles, without tables or time series.
     pub fn new(profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Self {
-        Self { profile_type: profile_type.to_owned(), selector: selector.to_owned(), range: range_ms, ..Self::default() }
+        Self {
+            profile_type: profile_type.to_owned(),
+            selector: selector.to_owned(),
+            range: range_ms,
+            ..Self::default()
+        }
     }
 
     /// Encodes the body of the POST request.

@@ -104,7 +104,8 @@ pub fn replace_matchers(selector: &str, overriding_selector: &str) -> Result<Str
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let own = parse(selector)?;
     let overriding_selector = parse(overriding_selector)?;
-    let is_replaced = |matcher: &&Matcher| overriding_selector.matchers().iter().any(|one| one.name() == matcher.name());
+    let is_replaced =
+        |matcher: &&Matcher| overriding_selector.matchers().iter().any(|one| one.name() == matcher.name());
     let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));
     Ok(Selector::from_matchers(kept.chain(overriding_selector.matchers()).cloned().collect()).to_string())
 }

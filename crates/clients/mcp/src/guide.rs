@@ -63,7 +63,10 @@ pub(crate) fn prompts() -> Vec<Prompt> {
 pub(crate) fn prompt(name: &str, arguments: Option<&JsonObject>) -> Result<GetPromptResult, String> {
     let argument =
         |name: &str| arguments.and_then(|all| all.get(name)).and_then(Value::as_str).filter(|text| !text.is_empty());
-    let service = quote(argument("service").ok_or("the argument service is missing: set it to the name of the service to investigate")?);
+    let service = quote(
+        argument("service")
+            .ok_or("the argument service is missing: set it to the name of the service to investigate")?,
+    );
     let text = match name {
         WHY_SLOW => {
             let since = quote(argument("since").unwrap_or("now-1h"));

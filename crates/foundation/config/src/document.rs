@@ -165,7 +165,9 @@ impl<'de> Visitor<'de> for ShapeVisitor {
         let mut keys = std::collections::HashSet::new();
         while let Some((key, node)) = map.next_entry::<String, Node>()? {
             if !keys.insert(key.clone()) {
-                return Err(A::Error::custom(format!("duplicate entry with key {key:?}: remove one of the two entries")));
+                return Err(A::Error::custom(format!(
+                    "duplicate entry with key {key:?}: remove one of the two entries"
+                )));
             }
             entries.push((key, node));
         }

@@ -75,8 +75,12 @@ impl TenantLimits {
     /// start with it.
     pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
         defaults.check_retentions("the configuration")?;
-        let limits =
-            Self { defaults: Arc::new(defaults), file: overrides_file, state: RwLock::default(), lives: TenantLives::default() };
+        let limits = Self {
+            defaults: Arc::new(defaults),
+            file: overrides_file,
+            state: RwLock::default(),
+            lives: TenantLives::default(),
+        };
         limits.reload()?;
         Ok(limits)
     }
@@ -129,7 +133,11 @@ impl TenantLimits {
 
     /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
     /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
-    pub fn check_api_limits_together(&self, tenant: &TenantId, values_by_limit_name: &BTreeMap<String, String>) -> Result<(), String> {
+    pub fn check_api_limits_together(
+        &self,
+        tenant: &TenantId,
+        values_by_limit_name: &BTreeMap<String, String>,
+    ) -> Result<(), String> {
         if !values_by_limit_name.contains_key(HOURLY_RETENTION) {
             return Ok(());
         }

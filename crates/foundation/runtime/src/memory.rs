@@ -47,10 +47,18 @@ impl MemoryPressure {
     }
 
     /// Like [`with_limit_bytes`](Self::with_limit_bytes), with a custom function that measures the process.
-    pub fn with_probe(limit_bytes: u64, measure_resident_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
+    pub fn with_probe(
+        limit_bytes: u64,
+        measure_resident_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static,
+    ) -> Self {
         let requested = AtomicU64::new(0);
         let is_high = AtomicBool::new(false);
-        Self(Some(Arc::new(Monitor { max: limit_bytes, resident: Box::new(measure_resident_bytes), requested, is_high })))
+        Self(Some(Arc::new(Monitor {
+            max: limit_bytes,
+            resident: Box::new(measure_resident_bytes),
+            requested,
+            is_high,
+        })))
     }
 
     /// How many more bytes the process may use now. `None` if there is no limit or the system does not report the usage.
@@ -63,7 +71,8 @@ impl MemoryPressure {
     /// allocate. Measuring takes a few microseconds, so below the limit it is repeated only after these amounts add up to 1 MiB.
     pub fn exceeded_limit_bytes(&self, bytes_to_allocate: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
-        let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate) >= MEASURE_EVERY_BYTES;
+        let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)
+            >= MEASURE_EVERY_BYTES;
         if due || is_high.load(Ordering::Relaxed) {
             requested.store(0, Ordering::Relaxed);
             is_high.store(resident().is_some_and(|resident| resident > *max), Ordering::Relaxed);

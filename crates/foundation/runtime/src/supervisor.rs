@@ -75,8 +75,12 @@ impl Supervisor {
     }
 
     /// Starts a task that runs until its token is cancelled. It must then finish within `stop_timeout`, or it is aborted.
-    pub fn spawn_task<F, E>(&mut self, name: &'static str, stop_timeout: Duration, run: impl FnOnce(CancellationToken) -> F)
-    where
+    pub fn spawn_task<F, E>(
+        &mut self,
+        name: &'static str,
+        stop_timeout: Duration,
+        run: impl FnOnce(CancellationToken) -> F,
+    ) where
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::error::Error + Send + 'static,
     {
@@ -92,7 +96,12 @@ impl Supervisor {
 
     /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within the timeout
     /// `stop_timeout`.
-    pub fn on_stop(&mut self, name: &'static str, stop_timeout: Duration, stop: impl Future<Output = ()> + Send + 'static) {
+    pub fn on_stop(
+        &mut self,
+        name: &'static str,
+        stop_timeout: Duration,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) {
         self.push(name, stop_timeout, Work::Hook(Box::pin(stop)));
     }
 

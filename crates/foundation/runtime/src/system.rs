@@ -23,10 +23,14 @@ pub fn warn_of_unreported_system_values() {
         );
     }
     if resident_bytes().is_none() {
-        tracing::warn!("the system does not report the memory of this process, so memory.limit is enforced only by estimates of the memory in use");
+        tracing::warn!(
+            "the system does not report the memory of this process, so memory.limit is enforced only by estimates of the memory in use"
+        );
     }
     if open_files_limit().is_none() {
-        tracing::warn!("the system reports no open-file limit, so the number of connections cannot be limited based on it");
+        tracing::warn!(
+            "the system reports no open-file limit, so the number of connections cannot be limited based on it"
+        );
     }
     if usage().threads.is_none() {
         tracing::warn!("the system does not report the number of threads, so the metric process_threads stays at 0");

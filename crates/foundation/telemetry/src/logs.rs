@@ -74,7 +74,10 @@ impl Drop for TelemetryGuard {
 
 /// Sets up logs and traces for the whole process. Call it once. `resource_attributes` holds the OpenTelemetry resource attributes for all traces.
 /// Requires a tokio runtime if tracing is enabled.
-pub fn init(config: &TelemetryConfig, resource_attributes: &[(&'static str, &str)]) -> Result<TelemetryGuard, TelemetryError> {
+pub fn init(
+    config: &TelemetryConfig,
+    resource_attributes: &[(&'static str, &str)],
+) -> Result<TelemetryGuard, TelemetryError> {
     let filter = filter(config)?;
     let lines = match is_json(config)? {
         false => fmt::layer().event_format(Logfmt).fmt_fields(LogfmtFields).with_writer(std::io::stderr).boxed(),

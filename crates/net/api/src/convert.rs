@@ -54,5 +54,9 @@ impl From<&ProfileType> for v1::ProfileType {
 
 /// Checks that an id has exactly 16 bytes.
 fn bytes16(bytes: &[u8]) -> Result<[u8; 16], StatusError> {
-    bytes.try_into().map_err(|_| StatusError::invalid_argument("a message from another process is malformed: an id, such as a profile id or trace id, must have 16 bytes"))
+    bytes.try_into().map_err(|_| {
+        StatusError::invalid_argument(
+            "a message from another process is malformed: an id, such as a profile id or trace id, must have 16 bytes",
+        )
+    })
 }

@@ -46,9 +46,9 @@ const PROFILE: Fields = &[
 pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
     let mut writer =
         Writer { out: Vec::with_capacity(encoded.len() * 4), small: vec![[0; 8]; encoded.len().min(SMALL_MAX)] };
-    writer
-        .put_message(ProtobufReader::new(encoded), PROFILE)
-        .map_err(|fault| StatusError::internal(format!("internal error: cannot convert the profile to JSON: {fault}")))?;
+    writer.put_message(ProtobufReader::new(encoded), PROFILE).map_err(|fault| {
+        StatusError::internal(format!("internal error: cannot convert the profile to JSON: {fault}"))
+    })?;
     Ok(writer.out)
 }
 

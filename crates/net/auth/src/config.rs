@@ -41,7 +41,10 @@ impl SignOnConfig {
         if self.issuer_url.is_empty() {
             return Ok(());
         }
-        ensure!(has_tokens_file, "auth.oidc.issuer-url needs auth.tokens-file to be set too, because that file defines the rights of each group of users");
+        ensure!(
+            has_tokens_file,
+            "auth.oidc.issuer-url needs auth.tokens-file to be set too, because that file defines the rights of each group of users"
+        );
         ensure!(!self.client_id.is_empty(), "auth.oidc.issuer-url needs auth.oidc.client-id to be set too");
         for (key, text) in [("issuer-url", &self.issuer_url), ("external-url", &self.external_url)] {
             let is_url =

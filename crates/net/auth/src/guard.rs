@@ -117,7 +117,11 @@ impl AccessGuard {
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
-    pub fn without_tokens(operators: OperatorPolicy, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
+    pub fn without_tokens(
+        operators: OperatorPolicy,
+        access_for_path: fn(&str) -> RequiredAccess,
+        registry: &Registry,
+    ) -> Self {
         Self::build(None, access_for_path, operators, registry)
     }
 

@@ -47,7 +47,9 @@ impl SessionSealer {
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
         if secret.expose().chars().count() < min {
-            return Err(format!("auth.oidc.session-secret needs at least {min} characters: generate a secret with `openssl rand -hex 32`"));
+            return Err(format!(
+                "auth.oidc.session-secret needs at least {min} characters: generate a secret with `openssl rand -hex 32`"
+            ));
         }
         let cipher = CookieCipher::derive(secret, KEY_SALT, b"key")
             .ok_or("cannot derive the encryption key for sessions from auth.oidc.session-secret")?;

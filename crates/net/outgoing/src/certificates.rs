@@ -26,7 +26,8 @@ impl Certificates {
     /// Parses PEM data. `trusted_ca_pem` replaces the system's CA certificates. `client_cert_and_key_pem` contains a client certificate and
     /// its private key.
     pub fn from_pem(trusted_ca_pem: Option<&[u8]>, client_cert_and_key_pem: Option<&[u8]>) -> anyhow::Result<Self> {
-        let own_trust = trusted_ca_pem.map(|trusted_ca_pem| configure(trusted_ca_pem, client_cert_and_key_pem)).transpose()?;
+        let own_trust =
+            trusted_ca_pem.map(|trusted_ca_pem| configure(trusted_ca_pem, client_cert_and_key_pem)).transpose()?;
         Ok(Self { own_trust, identity: client_cert_and_key_pem.map(Identity::from_pem).transpose()? })
     }
 

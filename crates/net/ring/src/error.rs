@@ -16,7 +16,9 @@ pub enum StoreError {
         message: String,
     },
     /// A watch cannot start, because the store has discarded (compacted) the history of changes after this revision. List the keys again.
-    #[error("cannot watch the member list from revision {after}: etcd has compacted that revision, so the whole list must be read again")]
+    #[error(
+        "cannot watch the member list from revision {after}: etcd has compacted that revision, so the whole list must be read again"
+    )]
     Compacted {
         /// The revision after which the watch was to start.
         after: i64,
@@ -53,7 +55,9 @@ pub enum RingError {
     #[error("ring: {0}")]
     Refused(String),
     /// The transaction kept conflicting with concurrent changes by other members.
-    #[error("ring: the update of the cluster's member list conflicted with concurrent changes by other members; try again")]
+    #[error(
+        "ring: the update of the cluster's member list conflicted with concurrent changes by other members; try again"
+    )]
     Contended,
     /// The configuration is invalid.
     #[error("ring: {0}")]

@@ -180,7 +180,9 @@ impl RingHandle {
     #[boxed]
     pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
         let view = View::from(self.store.list().await?);
-        let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members")))?;
+        let member = view.members.get(id).ok_or_else(|| {
+            RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members"))
+        })?;
         let member = Arc::clone(&member.value);
         if view.is_healthy(&member) {
             return Err(RingError::Refused(format!(

@@ -156,7 +156,10 @@ impl Shared {
             if !left.is_zero() {
                 return Some(left);
             }
-            warn!(doubt, "the member list in etcd still looks as if etcd had lost data, but the waiting time (ring.drop-grace) has passed; using that list now");
+            warn!(
+                doubt,
+                "the member list in etcd still looks as if etcd had lost data, but the waiting time (ring.drop-grace) has passed; using that list now"
+            );
         }
         state.held_since = None;
         self.accept(&mut state, &before, now);

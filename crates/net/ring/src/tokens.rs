@@ -16,7 +16,12 @@ pub(crate) const RING_SIZE: u64 = 1 << 32;
 /// `previous_tokens`, and removes or adds tokens as needed. `other_members` may be in any order.
 ///
 /// Returns fewer tokens only if the ring is full.
-pub fn choose_ring_tokens(joining_member_id: &str, previous_tokens: &[u32], token_count: usize, other_members: &[&Member]) -> Vec<u32> {
+pub fn choose_ring_tokens(
+    joining_member_id: &str,
+    previous_tokens: &[u32],
+    token_count: usize,
+    other_members: &[&Member],
+) -> Vec<u32> {
     let token_count = token_count.clamp(1, RING_TOKENS_PER_MEMBER_MAX);
     let mut kept = trim(previous_tokens, token_count);
     let seed = xxhash_rust::xxh3::xxh3_64(joining_member_id.as_bytes());

@@ -22,9 +22,10 @@ impl Codec {
         let memory = RequestMemory::current();
         match self {
             Self::Proto => metered::decode_within_memory_limit(body, &memory).map_err(|error| match error.code {
-                ErrorCode::InvalidArgument => {
-                    StatusError::invalid_argument(format!("cannot unmarshal message: the request is not valid protobuf for this method: {}", error.message))
-                }
+                ErrorCode::InvalidArgument => StatusError::invalid_argument(format!(
+                    "cannot unmarshal message: the request is not valid protobuf for this method: {}",
+                    error.message
+                )),
                 _ => error,
             }),
             Self::Json => decode_json(&body, &memory),
@@ -84,7 +85,11 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Resu
     metered::reserve_memory_for_json(body, memory, metered::STEP_BYTES)?;
     serde_json::from_slice(body).or_else(|error| {
         metered::reserve_memory_for_json(body, memory, TREE_VALUE_BYTES)?;
-        decode_lenient(body).ok_or_else(|| StatusError::invalid_argument(format!("cannot unmarshal message: the request is not valid JSON for this method: {error}")))
+        decode_lenient(body).ok_or_else(|| {
+            StatusError::invalid_argument(format!(
+                "cannot unmarshal message: the request is not valid JSON for this method: {error}"
+            ))
+        })
     })
 }
 

@@ -19,7 +19,9 @@ const STEPS_PER_CHARGE: usize = 1024;
 const STEPS_MAX: usize = 8 << 20;
 
 fn too_many(what: &str) -> StatusError {
-    StatusError::resource_exhausted(format!("the request message has more than {STEPS_MAX} {what}, which is the most that the server decodes: split it into smaller requests"))
+    StatusError::resource_exhausted(format!(
+        "the request message has more than {STEPS_MAX} {what}, which is the most that the server decodes: split it into smaller requests"
+    ))
 }
 
 /// An input buffer that reserves memory for the request as the protobuf decoder consumes it. It ends early if the request is refused more

@@ -140,7 +140,10 @@ impl RpcRouter {
 
     /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
     /// handler responds with `unimplemented`.
-    pub fn declare_known_methods(mut self, paths_with_idempotence: impl IntoIterator<Item = (&'static str, bool)>) -> Self {
+    pub fn declare_known_methods(
+        mut self,
+        paths_with_idempotence: impl IntoIterator<Item = (&'static str, bool)>,
+    ) -> Self {
         for (path, idempotent) in paths_with_idempotence {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });
         }

@@ -41,7 +41,9 @@ fn unpack(
     max: usize,
     memory: &RequestMemory,
 ) -> Result<Bytes, StatusError> {
-    let too_large = || StatusError::resource_exhausted(format!("decompressed size exceeds limit {max} bytes: send less data at once"));
+    let too_large = || {
+        StatusError::resource_exhausted(format!("decompressed size exceeds limit {max} bytes: send less data at once"))
+    };
     if size.is_some_and(|size| size > max) {
         return Err(too_large());
     }
@@ -53,7 +55,11 @@ fn unpack(
         memory.reserve_bytes(room)?;
         plain.reserve_exact(room);
         let read = packed.by_ref().take(room as u64).read_to_end(&mut plain);
-        let read = read.map_err(|error| StatusError::invalid_argument(format!("decompression failed, because the gzip data is damaged or truncated: {error}")))?;
+        let read = read.map_err(|error| {
+            StatusError::invalid_argument(format!(
+                "decompression failed, because the gzip data is damaged or truncated: {error}"
+            ))
+        })?;
         if plain.len() > max {
             return Err(too_large());
         }

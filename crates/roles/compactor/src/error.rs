@@ -23,7 +23,9 @@ pub enum MergeError {
     },
     /// A block cannot be converted into hourly sums. The conversion first queries when the block's profiles were pushed, and that query
     /// failed.
-    #[error("cannot convert the old profiles of a block into one sum per hour, because reading their timestamps failed")]
+    #[error(
+        "cannot convert the old profiles of a block into one sum per hour, because reading their timestamps failed"
+    )]
     Hourly(#[from] SourceError),
     /// The merged block cannot be encoded.
     #[error("cannot write the merged block")]
@@ -101,7 +103,9 @@ pub enum DeleteError {
         reason: String,
     },
     /// An ingester failed to flush or to purge its log.
-    #[error("the delete request cannot continue, because ingester {name} failed to write its recent profiles into blocks or to clear its write-ahead log: {error}")]
+    #[error(
+        "the delete request cannot continue, because ingester {name} failed to write its recent profiles into blocks or to clear its write-ahead log: {error}"
+    )]
     Ingester {
         /// The ingester's name in the ring.
         name: String,
@@ -109,7 +113,9 @@ pub enum DeleteError {
         error: StatusError,
     },
     /// Data that was derived from the rows, such as findings (automatically detected problems), cannot be removed.
-    #[error("cannot remove data that was derived from the deleted profiles, such as automatically detected problems (findings): {0}")]
+    #[error(
+        "cannot remove data that was derived from the deleted profiles, such as automatically detected problems (findings): {0}"
+    )]
     Derived(StatusError),
     /// A block cannot be rewritten.
     #[error("cannot rewrite a block to remove the deleted profiles from it")]
@@ -118,13 +124,17 @@ pub enum DeleteError {
     #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.
-    #[error("the tenant already has {max} unfinished delete requests, which is the limit: wait until one is done, or raise compactor.deletes-pending-max")]
+    #[error(
+        "the tenant already has {max} unfinished delete requests, which is the limit: wait until one is done, or raise compactor.deletes-pending-max"
+    )]
     TooMany {
         /// The value of `compactor.deletes-pending-max`.
         max: usize,
     },
     /// Concurrent commits kept changing the blocks during the rewrite.
-    #[error("concurrent merges or removals kept changing the blocks that a delete request was rewriting; the request will be retried")]
+    #[error(
+        "concurrent merges or removals kept changing the blocks that a delete request was rewriting; the request will be retried"
+    )]
     Contention,
 }
 

@@ -35,9 +35,10 @@ pub fn decode_profile_file(
     } else {
         UndecodedExportRequest::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
-    let batch =
-        otlp::decode_batch(&request, false, request_params.from_ns).map_err(|error| FormatError::Malformed(error.message))?;
-    let apply = |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
+    let batch = otlp::decode_batch(&request, false, request_params.from_ns)
+        .map_err(|error| FormatError::Malformed(error.message))?;
+    let apply =
+        |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
     Ok(DecodedBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
 }
 

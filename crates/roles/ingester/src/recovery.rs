@@ -167,7 +167,11 @@ pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after:
 async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64) -> Result<(), IngesterError> {
     // Segment 1 never contains rows.
     if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
-        warn!(log, first, "the write-ahead log is damaged: its earliest segments are missing, and their rows are not in any block");
+        warn!(
+            log,
+            first,
+            "the write-ahead log is damaged: its earliest segments are missing, and their rows are not in any block"
+        );
         shared.record_damage(log);
     }
     Ok(())

@@ -213,7 +213,9 @@ fn exemplar_kind(number: i32) -> Result<ExemplarKind, StatusError> {
         0 | 1 => Ok(ExemplarKind::None),
         2 => Ok(ExemplarKind::Individual),
         3 => Err(StatusError::unimplemented("span exemplars are not implemented for series: use individual exemplars")),
-        other => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}: set exemplar_type to none or individual"))),
+        other => Err(StatusError::invalid_argument(format!(
+            "unknown exemplar type {other}: set exemplar_type to none or individual"
+        ))),
     }
 }
 

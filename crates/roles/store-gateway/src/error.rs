@@ -22,7 +22,9 @@ pub enum StoreGatewayError {
         max: usize,
     },
     /// A file of the block does not exist: compaction or retention may have removed it.
-    #[error("cannot read block {block}: {reason}; the block may have been merged or deleted since the query began, so retry the query")]
+    #[error(
+        "cannot read block {block}: {reason}; the block may have been merged or deleted since the query began, so retry the query"
+    )]
     Missing {
         /// The block's ULID.
         block: String,

@@ -38,7 +38,10 @@ impl DataLocation {
         let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_backup_copy(tenant).await? };
         let (state, mut documents) = match copy {
             Some(state) => {
-                ensure!(state.version > 0, "cannot read the tenant from the backup, because the tenant's first backup has not been completed");
+                ensure!(
+                    state.version > 0,
+                    "cannot read the tenant from the backup, because the tenant's first backup has not been completed"
+                );
                 (state, self.list_deletes(tenant).await?)
             }
             None => self.read_catalog_and_deletes(tenant, report).await?,

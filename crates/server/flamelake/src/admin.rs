@@ -169,7 +169,10 @@ async fn config(State(admin): State<StatusState>, Query(query): Query<ConfigMode
         "" => Ok(yaml(&admin.config.all)),
         "diff" => Ok(yaml(&admin.config.diff)),
         "defaults" => Ok(yaml(&admin.config.defaults)),
-        other => Err(StatusError::invalid_argument(format!("the parameter mode must be `diff` or `defaults`, not {other:?}")).into()),
+        other => Err(StatusError::invalid_argument(format!(
+            "the parameter mode must be `diff` or `defaults`, not {other:?}"
+        ))
+        .into()),
     }
 }
 

@@ -63,7 +63,8 @@ fn member_id(config: &RingConfig) -> anyhow::Result<MemberId> {
         "" => host_name()?,
         id => id.to_owned(),
     };
-    MemberId::parse(&id).map_err(|error| anyhow::anyhow!("invalid member id for this process: {error}: set ring.instance-id"))
+    MemberId::parse(&id)
+        .map_err(|error| anyhow::anyhow!("invalid member id for this process: {error}: set ring.instance-id"))
 }
 
 fn address(settings: &ServerSettings) -> anyhow::Result<String> {

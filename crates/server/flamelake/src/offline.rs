@@ -324,7 +324,10 @@ impl Offline {
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
         let epochs = open_older_epochs(&logs, ingester, None).await?;
-        ensure!(!epochs.is_empty(), "ingester {ingester:?} has no log: run `flamelake admin log list` to see which ingesters have a write-ahead log");
+        ensure!(
+            !epochs.is_empty(),
+            "ingester {ingester:?} has no log: run `flamelake admin log list` to see which ingesters have a write-ahead log"
+        );
         let mut covered = Watermarks::default();
         print(&format!(
             "{:<26}  {:>10}  {:<30}  {:>8}  {:>12}  STATE\n",

@@ -139,7 +139,12 @@ impl TenantDirectoryCopy {
 
     /// Replaces the tenants and tokens in `bucket` with those of this copy. No server may be using the bucket.
     #[boxed]
-    pub async fn write_to_bucket(&self, bucket: &Bucket, clock: &SharedClock, audit_text: &str) -> Result<(), StatusError> {
+    pub async fn write_to_bucket(
+        &self,
+        bucket: &Bucket,
+        clock: &SharedClock,
+        audit_text: &str,
+    ) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_records(self) {
             return stored.write_version_marker(bucket).await;

@@ -108,9 +108,23 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
 impl TenantDirectory {
     /// Creates an empty list of tenants and tokens. It refuses all tenants until it has been loaded from the bucket. With
     /// `require_created_tenants`, it also refuses every tenant that an operator has not created.
-    pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, require_created_tenants: bool) -> Arc<Self> {
+    pub fn new(
+        bucket: Bucket,
+        clock: SharedClock,
+        limits: Arc<TenantLimits>,
+        require_created_tenants: bool,
+    ) -> Arc<Self> {
         let (state, visits, writing, is_marker_due) = Default::default();
-        Arc::new(Self { bucket, clock, limits, requires_creation: require_created_tenants, state, visits, writing, is_marker_due })
+        Arc::new(Self {
+            bucket,
+            clock,
+            limits,
+            requires_creation: require_created_tenants,
+            state,
+            visits,
+            writing,
+            is_marker_due,
+        })
     }
 
     /// Creates the list of tenants and tokens for a command that runs without a server. Such a command reads or changes records, but does

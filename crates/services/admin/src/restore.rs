@@ -82,10 +82,11 @@ impl RestoreTargetDirectory {
     ) -> Result<TenantSettings, StatusError> {
         let target = request.target;
         if target.as_str() == ALL_TENANTS {
-            return Err(StatusError::invalid_argument("* cannot be the name of a tenant: choose another name with --as"));
+            return Err(StatusError::invalid_argument(
+                "* cannot be the name of a tenant: choose another name with --as",
+            ));
         }
-        let decide =
-            |state: &State| Ok(one_tenant(target, request.apply(state.records.tenants.get(target.as_str()))?));
+        let decide = |state: &State| Ok(one_tenant(target, request.apply(state.records.tenants.get(target.as_str()))?));
         self.directory.change(RESTORE_AUTHOR, &format!("tenant {target}: {}", request.action), &decide).await?;
         self.directory.write_version_marker().await?;
 

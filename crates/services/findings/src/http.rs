@@ -99,7 +99,8 @@ fn given(text: &str) -> Option<&str> {
 
 fn parse_time(name: &str, text: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
     let Some(text) = given(text) else { return Ok(default_ms) };
-    let invalid = || StatusError::invalid_argument(format!("the parameter {name} {text:?} is not a time: write {TIME_EXAMPLES}"));
+    let invalid =
+        || StatusError::invalid_argument(format!("the parameter {name} {text:?} is not a time: write {TIME_EXAMPLES}"));
     parse_moment_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
 }
 

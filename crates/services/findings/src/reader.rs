@@ -82,7 +82,9 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
-    done.map_err(|error| StatusError::internal(format!("internal error: a check for findings ended unexpectedly: {error}")))
+    done.map_err(|error| {
+        StatusError::internal(format!("internal error: a check for findings ended unexpectedly: {error}"))
+    })
 }
 
 impl ProfileReader {
@@ -262,7 +264,9 @@ impl ProfileReader {
         while let Some((part, reply)) = requests.recv().await {
             drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
         }
-        result.await.map_err(|_| StatusError::internal("internal error: a check for findings ended unexpectedly; please report this"))
+        result.await.map_err(|_| {
+            StatusError::internal("internal error: a check for findings ended unexpectedly; please report this")
+        })
     }
 
     /// Reads the cost of each function, including its callees, over time. The costs are summed per ten-minute interval, and keyed by the
@@ -342,5 +346,7 @@ fn scale(tree: Tree, factor: i64) -> Tree {
 }
 
 fn mismatch() -> StatusError {
-    StatusError::internal("internal error: a check for findings got a result that does not match its query; please report this")
+    StatusError::internal(
+        "internal error: a check for findings got a result that does not match its query; please report this",
+    )
 }

@@ -128,7 +128,8 @@ pub struct SeriesExistence {
 impl SeriesExistence {
     /// Whether the series exists in the window `(after_ms, until_ms]`.
     pub fn exists_in_window(&self, after_ms: i64, until_ms: i64) -> bool {
-        let any = |times: &[i64]| times.get(times.partition_point(|at| *at <= after_ms)).is_some_and(|at| *at <= until_ms);
+        let any =
+            |times: &[i64]| times.get(times.partition_point(|at| *at <= after_ms)).is_some_and(|at| *at <= until_ms);
         any(&self.observed) || self.unless.as_deref().is_some_and(|times| !any(times))
     }
 }

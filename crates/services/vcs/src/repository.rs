@@ -19,7 +19,8 @@ pub(crate) struct Repository {
 impl Repository {
     /// Parses `https://HOST/OWNER/NAME`, where the scheme and a `.git` suffix are optional. Further path segments are ignored.
     pub(crate) fn parse(text: &str, host: &Url) -> Result<Self, StatusError> {
-        let wrong = |why: &str| StatusError::invalid_argument(format!("cannot use the repository {:?}: {why}", truncate(text)));
+        let wrong =
+            |why: &str| StatusError::invalid_argument(format!("cannot use the repository {:?}: {why}", truncate(text)));
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("{}://{text}", host.scheme()) };
         let url = Url::parse(&with_scheme).map_err(|_| wrong("not a URL"))?;
         if !matches!(url.scheme(), "http" | "https") || !url.username().is_empty() || url.password().is_some() {

@@ -29,7 +29,12 @@ impl TimePeriod {
     /// new period.
     pub fn split_timeline_at(period_starts_ns: &[i64]) -> Vec<Self> {
         let lasts = period_starts_ns.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
-        [i64::MIN].iter().chain(period_starts_ns).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
+        [i64::MIN]
+            .iter()
+            .chain(period_starts_ns)
+            .zip(lasts)
+            .map(|(&first_ns, last_ns)| Self { first_ns, last_ns })
+            .collect()
     }
 
     /// Whether the period is unbounded, and so contains every timestamp.
@@ -88,8 +93,10 @@ impl LogRange {
         // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `excluded` leaves up to four parts.
         // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: excluded.from.max(self.from), to: excluded.to.min(self.to), ..self.clone() };
-        let earlier = excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
-        let later = excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
+        let earlier =
+            excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
+        let later =
+            excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
         let other_times = earlier.into_iter().chain(later).filter_map(|period| common.restrict_to_period(period));
         let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()

@@ -265,7 +265,9 @@ impl BlockMeta {
             let length = self.file(&name).and_then(|file| file.bytes.checked_sub(file.footer_start));
             match BASE64.decode(text) {
                 Ok(footer) if Some(footer.len() as u64) == length => Ok((name, Bytes::from(footer))),
-                _ => Err(format!("the copy of the Parquet footer of {name} in block.json is not valid Base64 or has the wrong size")),
+                _ => Err(format!(
+                    "the copy of the Parquet footer of {name} in block.json is not valid Base64 or has the wrong size"
+                )),
             }
         };
         footers.into_iter().map(decode).collect()

@@ -273,7 +273,11 @@ impl BlockReader {
 
     /// Returns the symbols of a partition. Each level of detail is decoded once and cached, unless the reader's cache is full.
     #[boxed]
-    pub async fn symbols(&self, partition_number: u16, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, ReadError> {
+    pub async fn symbols(
+        &self,
+        partition_number: u16,
+        detail: SymbolDetail,
+    ) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(partition_number)?;
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
@@ -543,26 +547,36 @@ impl BlockReader {
 /// Checks the invariants that the reader relies on. The checksum shows only that the file has not changed since it was written.
 fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), String> {
     if meta.ulid != ulid || meta.tenant != tenant.as_str() {
-        return Err(format!("the metadata belongs to block {} of tenant {:?}, but is stored in the folder of another block or tenant", meta.ulid, meta.tenant));
+        return Err(format!(
+            "the metadata belongs to block {} of tenant {:?}, but is stored in the folder of another block or tenant",
+            meta.ulid, meta.tenant
+        ));
     }
     for (at, partition) in meta.partitions.iter().enumerate() {
         if usize::from(partition.part) != at {
-            return Err(format!("the list of partitions in block.json is out of order: entry {at} has the partition number {} instead of {at}", partition.part));
+            return Err(format!(
+                "the list of partitions in block.json is out of order: entry {at} has the partition number {} instead of {at}",
+                partition.part
+            ));
         }
         if partition.tables.push_sections.into_iter().map(u64::from).sum::<u64>() != partition.tables.pushes.count {
-            return Err(format!("block.json is inconsistent: for partition {at}, the row counts in push_sections do not add up to the number of rows in pushes.parquet"));
+            return Err(format!(
+                "block.json is inconsistent: for partition {at}, the row counts in push_sections do not add up to the number of rows in pushes.parquet"
+            ));
         }
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let RowRange { first, count } = table.rows(&partition.tables);
             let rows = meta.file(&table.file_name()).map_or(0, |file| file.rows);
             if first.checked_add(count).is_none_or(|end| end > rows) {
-                return Err(format!("block.json is inconsistent: partition {at} refers to rows beyond the end of {}", table.file_name()));
+                return Err(format!(
+                    "block.json is inconsistent: partition {at} refers to rows beyond the end of {}",
+                    table.file_name()
+                ));
             }
         }
     }
     let is_bad = |file: &&FileMeta| file.checksum_chunk_bytes == 0 || file.footer_start > file.bytes;
-    meta.files
-        .iter()
-        .find(is_bad)
-        .map_or(Ok(()), |file| Err(format!("block.json gives an invalid checksum chunk size or footer offset for the file {}", file.name)))
+    meta.files.iter().find(is_bad).map_or(Ok(()), |file| {
+        Err(format!("block.json gives an invalid checksum chunk size or footer offset for the file {}", file.name))
+    })
 }

@@ -40,7 +40,8 @@ impl Shard {
     /// Creates the shard of the services whose name hash begins with a prefix. The prefix has the length `prefix_bits` and the value `prefix_value`.
     /// Returns `None` if the value does not fit in that length, or if the length exceeds [`BITS_MAX`](Self::BITS_MAX).
     pub fn new(prefix_bits: u8, prefix_value: u32) -> Option<Self> {
-        (prefix_bits <= Self::BITS_MAX && prefix_value >> prefix_bits == 0).then_some(Self { bits: prefix_bits, index: prefix_value })
+        (prefix_bits <= Self::BITS_MAX && prefix_value >> prefix_bits == 0)
+            .then_some(Self { bits: prefix_bits, index: prefix_value })
     }
 
     /// Returns the smallest shard that contains a service. The hash function is part of the stored format and must not

@@ -158,7 +158,11 @@ impl QueryTimeCells {
     ///
     /// The first plan reads totals that are already added up over groups of processes, which are called pools. It is `None` if the query
     /// cannot use them. The second plan reads the remaining series individually.
-    pub fn plan_push_reads(self, partition: &PartitionMeta, may_combine_processes: bool) -> (Option<PushReadPlan>, PushReadPlan) {
+    pub fn plan_push_reads(
+        self,
+        partition: &PartitionMeta,
+        may_combine_processes: bool,
+    ) -> (Option<PushReadPlan>, PushReadPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)

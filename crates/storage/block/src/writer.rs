@@ -175,8 +175,13 @@ impl std::fmt::Debug for OpenPartition {
 impl BlockWriter {
     /// Starts an empty block.
     pub fn new(block_id: Ulid) -> Result<Self, WriteError> {
-        let mut writer =
-            Self { block: block_id, tables: Vec::new(), with_rollups: false, with_long_rollups: false, partitions: Vec::new() };
+        let mut writer = Self {
+            block: block_id,
+            tables: Vec::new(),
+            with_rollups: false,
+            with_long_rollups: false,
+            partitions: Vec::new(),
+        };
         writer.open(&TABLES)?;
         Ok(writer)
     }

@@ -152,7 +152,9 @@ impl Seal {
 pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     // Objects from early releases have no checksum.
     if has_valid_checksum(bytes) == Some(false) {
-        return Err("the catalog object is truncated or was modified: its checksum differs from the recorded value".to_owned());
+        return Err(
+            "the catalog object is truncated or was modified: its checksum differs from the recorded value".to_owned()
+        );
     }
     let format = format_of(bytes)?;
     match (FORMAT..=CATALOG_FORMAT_MAX).contains(&format) {

@@ -76,7 +76,9 @@ impl CatalogStore {
         log_has_tenant_rows: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Option<CatalogDiscontinuity>, CatalogError> {
         let found = state.discontinuity_from(backup_state, log_has_tenant_rows);
-        if found == Some(CatalogDiscontinuity::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
+        if found == Some(CatalogDiscontinuity::Unrelated)
+            && self.may_have_dropped_logs(tenant, state, backup_state).await?
+        {
             return Ok(None);
         }
         Ok(found)
@@ -150,7 +152,11 @@ impl CatalogState {
 
     /// Like [`CatalogStore::find_discontinuity`], but compares only the two states and reads no commits. It can therefore also
     /// report a tenant whose old rows have all expired or been deleted.
-    pub fn discontinuity_from(&self, backup_state: &Self, log_has_tenant_rows: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
+    pub fn discontinuity_from(
+        &self,
+        backup_state: &Self,
+        log_has_tenant_rows: &dyn Fn(&str) -> bool,
+    ) -> Option<CatalogDiscontinuity> {
         let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));

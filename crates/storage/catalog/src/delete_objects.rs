@@ -94,7 +94,12 @@ impl DeleteCutoff {
     /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment that is stored
     /// in blocks, according to the catalog at `catalog_version`.
     pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms: recorded_at_ms, version: catalog_version, logs: last_segment_by_log }
+        Self {
+            format: DELETE_FORMAT_VERSION,
+            at_ms: recorded_at_ms,
+            version: catalog_version,
+            logs: last_segment_by_log,
+        }
     }
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
@@ -182,7 +187,10 @@ pub fn verify_and_decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>
         format: u32,
     }
     if has_valid_checksum(bytes) != Some(true) {
-        return Err("the record of a delete request is truncated or was modified: its checksum differs from the recorded value".to_owned());
+        return Err(
+            "the record of a delete request is truncated or was modified: its checksum differs from the recorded value"
+                .to_owned(),
+        );
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if format != DELETE_FORMAT_VERSION {

@@ -26,7 +26,9 @@ pub enum CatalogError {
         reason: String,
     },
     /// Every attempt failed because other writers changed the catalog at the same time.
-    #[error("cannot read or update the catalog of tenant {tenant}, because it was changed by other writers during all {attempts} attempts: try again")]
+    #[error(
+        "cannot read or update the catalog of tenant {tenant}, because it was changed by other writers during all {attempts} attempts: try again"
+    )]
     Contention {
         /// The tenant that owns the catalog.
         tenant: TenantId,

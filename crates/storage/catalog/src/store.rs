@@ -73,9 +73,10 @@ impl CatalogStore {
         get_common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
         announce_stored_format: impl Fn(u32) + Send + Sync + 'static,
     ) -> Self {
-        self.inner
-            .upgrade
-            .set_members(ClusterFormats { common_format: Box::new(get_common_format), announce: Box::new(announce_stored_format) });
+        self.inner.upgrade.set_members(ClusterFormats {
+            common_format: Box::new(get_common_format),
+            announce: Box::new(announce_stored_format),
+        });
         self
     }
 

@@ -55,9 +55,14 @@ impl CatalogStore {
     /// Removes expired blocks from the catalog and deletes their files immediately, to free a nearly full disk. Queries do not read expired
     /// blocks, so the usual delay is not needed. Returns the number of removed blocks.
     #[boxed]
-    pub async fn delete_expired_blocks_now(&self, tenant: &TenantId, expired_blocks: &[Ulid]) -> Result<usize, CatalogError> {
+    pub async fn delete_expired_blocks_now(
+        &self,
+        tenant: &TenantId,
+        expired_blocks: &[Ulid],
+    ) -> Result<usize, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
-        let commit = Commit { remove: expired_blocks.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
+        let commit =
+            Commit { remove: expired_blocks.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
         let mut intact = expired_blocks.iter();
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
@@ -119,8 +124,12 @@ impl CatalogStore {
         output_blocks: Vec<Arc<BlockMeta>>,
         reason: RemovalReason,
     ) -> Result<CommitOutcome, CatalogError> {
-        let commit =
-            Commit { add: output_blocks.clone(), remove: input_blocks.to_vec(), reason: Some(reason), ..Commit::default() };
+        let commit = Commit {
+            add: output_blocks.clone(),
+            remove: input_blocks.to_vec(),
+            reason: Some(reason),
+            ..Commit::default()
+        };
         let outcome = self.commit(tenant, commit).await?;
         // If the commit was rejected, delete the output blocks, but only if the catalog still lists all input blocks. A missing input can
         // mean that an earlier attempt succeeded and the catalog later lost that commit. The outputs may then be the only copy of the rows.

@@ -43,7 +43,9 @@ pub enum StorageError {
     },
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
-    #[error("cannot create object {key}: log.arbiter makes etcd choose between concurrent writers of an object, and etcd failed to decide")]
+    #[error(
+        "cannot create object {key}: log.arbiter makes etcd choose between concurrent writers of an object, and etcd failed to decide"
+    )]
     Undecided {
         /// Key of the object.
         key: String,

@@ -208,7 +208,11 @@ impl StorageFaults {
 
 /// Ends the process like a kill, without closing or flushing anything.
 fn abort(operation: StorageOperation, key: &str) -> ! {
-    tracing::warn!(?operation, key, "aborting the process on purpose, because a rule in the setting testing.storage-faults injects this fault");
+    tracing::warn!(
+        ?operation,
+        key,
+        "aborting the process on purpose, because a rule in the setting testing.storage-faults injects this fault"
+    );
     std::process::abort()
 }
 

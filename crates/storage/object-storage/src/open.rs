@@ -122,7 +122,10 @@ fn faulty(store: &Arc<dyn ObjectStore>, config: &TestingConfig) -> Result<Option
     }
     let faults = StorageFaults::parse(&config.storage_faults, config.storage_faults_seed)
         .map_err(|reason| unusable(format!("testing.storage-faults: {reason}")))?;
-    tracing::warn!(faults = config.storage_faults, "testing.storage-faults is set, so requests to the object store fail on purpose: remove this setting unless you are testing Flamelake");
+    tracing::warn!(
+        faults = config.storage_faults,
+        "testing.storage-faults is set, so requests to the object store fail on purpose: remove this setting unless you are testing Flamelake"
+    );
     Ok(Some(Arc::new(FaultyStore::new(Arc::clone(store), faults))))
 }
 

@@ -115,8 +115,11 @@ impl BlockReadPlan {
         // computed. If the samples are too large to prefetch, the caller fetches them in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
-            let fits = plan.leading_partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await? == partition_numbers;
-            let ahead = if fits { plan.fetch(reader, partition_numbers).boxed().await? } else { ReadAheadGuard::default() };
+            let fits =
+                plan.leading_partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
+                    == partition_numbers;
+            let ahead =
+                if fits { plan.fetch(reader, partition_numbers).boxed().await? } else { ReadAheadGuard::default() };
             Ok((ahead, plan))
         };
         let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;

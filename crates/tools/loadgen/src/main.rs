@@ -89,7 +89,11 @@ async fn push(args: &Args, now_ns: i64, servers: &mut [Server]) -> anyhow::Resul
 async fn store(args: &Args, pushes: &[PushRun], servers: &mut [Server]) -> anyhow::Result<()> {
     if args.flush {
         let flushes = servers.iter().map(|server| async move {
-            server.connect()?.post("/ingester/flush", PROTOBUF, Bytes::new()).await.context("cannot make the server write its profiles to blocks: POST /ingester/flush failed")
+            server
+                .connect()?
+                .post("/ingester/flush", PROTOBUF, Bytes::new())
+                .await
+                .context("cannot make the server write its profiles to blocks: POST /ingester/flush failed")
         });
         try_join_all(flushes).await?;
     }

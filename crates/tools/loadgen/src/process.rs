@@ -81,8 +81,10 @@ fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
 
 fn status_bytes(pid: u32, key: &str) -> anyhow::Result<u64> {
     let status = read(pid, "status")?;
-    let line =
-        status.lines().find_map(|line| line.strip_prefix(key)).with_context(|| format!("cannot measure the memory of the server process {pid}, because it has exited"))?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(key))
+        .with_context(|| format!("cannot measure the memory of the server process {pid}, because it has exited"))?;
     let kib: u64 =
         line.split_whitespace().next().context("a memory line in /proc/<pid>/status has no value")?.parse()?;
     Ok(kib * 1024)

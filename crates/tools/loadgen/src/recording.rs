@@ -135,9 +135,8 @@ impl Indexes {
     }
 
     fn of(&self, id: u64) -> anyhow::Result<usize> {
-        self.by_id
-            .get(&id)
-            .copied()
-            .with_context(|| format!("the pprof file is malformed: it refers to the {} with id {id}, but does not define it", self.kind))
+        self.by_id.get(&id).copied().with_context(|| {
+            format!("the pprof file is malformed: it refers to the {} with id {id}, but does not define it", self.kind)
+        })
     }
 }

@@ -16,9 +16,15 @@ pub fn build_document() -> anyhow::Result<Value> {
     let mut schemas = types::describe_types();
     let mut paths = json!({});
     let methods = messages::describe_messages(&mut schemas)?;
-    for tag in document["tags"].as_array_mut().context("cannot build the OpenAPI document: routes.yaml has no top-level list `tags`")? {
+    for tag in document["tags"]
+        .as_array_mut()
+        .context("cannot build the OpenAPI document: routes.yaml has no top-level list `tags`")?
+    {
         let routes = tag.as_object_mut().and_then(|tag| tag.remove("routes")).unwrap_or_default();
-        for (key, route) in routes.as_object().context("cannot build the OpenAPI document: an entry of `tags` in routes.yaml has no map `routes`")? {
+        for (key, route) in routes
+            .as_object()
+            .context("cannot build the OpenAPI document: an entry of `tags` in routes.yaml has no map `routes`")?
+        {
             let mut words = key.split(' ');
             let method = words.next().unwrap_or_default().to_ascii_lowercase();
             for path in words {

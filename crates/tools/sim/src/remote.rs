@@ -54,7 +54,9 @@ impl MemberConnector for SimRemote {
     async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
         let noted = move |service: PeerApis| async move {
             let Some((ring, clock)) = service.ring else {
-                return Err(StatusError::unavailable("the simulated process that received this request is still starting: try again"));
+                return Err(StatusError::unavailable(
+                    "the simulated process that received this request is still starting: try again",
+                ));
             };
             tokio::select! {
                 biased;
@@ -68,9 +70,11 @@ impl MemberConnector for SimRemote {
 
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
         let view = |service: PeerApis| async move {
-            let (ring, _) = service
-                .ring
-                .ok_or_else(|| StatusError::unavailable("the simulated process that received this request is still starting: try again"))?;
+            let (ring, _) = service.ring.ok_or_else(|| {
+                StatusError::unavailable(
+                    "the simulated process that received this request is still starting: try again",
+                )
+            })?;
             Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
@@ -148,7 +152,9 @@ impl RemoteIngester {
         let handle = |service: PeerApis| async move {
             match service.ingester {
                 Some(ingester) => handle(ingester).await,
-                None => Err(StatusError::unavailable("the simulated process that received this request is still starting: try again")),
+                None => Err(StatusError::unavailable(
+                    "the simulated process that received this request is still starting: try again",
+                )),
             }
         };
         self.remote.call(what, &self.to, &self.address, handle).await
@@ -171,7 +177,9 @@ impl IngesterQueryApi for RemoteIngester {
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
-            return Err(StatusError::unimplemented("the simulated older release cannot answer queries in place of an unreachable ingester"));
+            return Err(StatusError::unimplemented(
+                "the simulated older release cannot answer queries in place of an unreachable ingester",
+            ));
         }
         let name = missing.to_owned();
         let call = self.call("query for another", |ingester| async move { ingester.query_for(&name, request).await });

@@ -155,7 +155,14 @@ impl ProfileBuilder {
 
     /// Adds a mapping (a loaded binary). Locations that are added from now on belong to it. If this is never called, the profile gets one
     /// mapping that has no file name and is marked as symbolised.
-    pub fn mapping(mut self, file: &str, build_id: &str, memory_start: u64, memory_limit: u64, has_functions: bool) -> Self {
+    pub fn mapping(
+        mut self,
+        file: &str,
+        build_id: &str,
+        memory_start: u64,
+        memory_limit: u64,
+        has_functions: bool,
+    ) -> Self {
         let file = self.string(file);
         let build_id = self.string(build_id);
         self.push_mapping(file, build_id, memory_start, memory_limit, has_functions);

@@ -40,11 +40,13 @@ pub fn find_python_with_module(test_name: &str, module: &str) -> Option<PathBuf>
 /// Finds the program `program_name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments
 /// `check_arguments`. If it is not found, reports the test as skipped.
 pub fn find_program(test_name: &str, program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
-    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name) && !has_real_clock_or_skip(test_name) {
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name) && !has_real_clock_or_skip(test_name)
+    {
         return None;
     }
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(program_name));
-    let found = [tool, Some(program_name.into())].into_iter().flatten().find(|program| succeeds(program, check_arguments));
+    let found =
+        [tool, Some(program_name.into())].into_iter().flatten().find(|program| succeeds(program, check_arguments));
     if found.is_none() {
         let reason = format!("{program_name} is not installed");
         match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == program_name) {

@@ -21,7 +21,8 @@ pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
         .output()
         .context("cannot run git")?;
     ensure!(output.status.success(), "`git ls-files` failed: {}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).context("`git ls-files` listed a file whose name is not valid UTF-8")?;
+    let text =
+        String::from_utf8(output.stdout).context("`git ls-files` listed a file whose name is not valid UTF-8")?;
     // Git still lists a deleted file until the deletion is staged.
     Ok(text
         .split('\0')

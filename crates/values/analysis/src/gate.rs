@@ -93,7 +93,10 @@ pub struct SkippedBenchmark {
 }
 
 /// Judges the runs of the old and of the new build.
-pub fn compare_benchmark_runs(mut old_and_new_runs: [Vec<BenchmarkRun>; 2], setup: &BenchmarkCheckSetup) -> BenchmarkCheckReport {
+pub fn compare_benchmark_runs(
+    mut old_and_new_runs: [Vec<BenchmarkRun>; 2],
+    setup: &BenchmarkCheckSetup,
+) -> BenchmarkCheckReport {
     let skipped = drop_stray_files(&mut old_and_new_runs);
     let files = old_and_new_runs.each_ref().map(Vec::len);
     let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };

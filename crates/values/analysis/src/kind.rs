@@ -187,11 +187,15 @@ pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKi
 ///
 /// `requested_name` can be a full type ID, a part of an ID, or a kind of measurement such as `cpu`. An empty name selects CPU time, or else
 /// wall time, or else the only stored kind of measurement. If `requested_name` matches several kinds of measurement, the error lists them.
-pub fn resolve_profile_types(requested_name: &str, stored_types: &[String]) -> Result<Vec<String>, Vec<MeasurementKind>> {
+pub fn resolve_profile_types(
+    requested_name: &str,
+    stored_types: &[String],
+) -> Result<Vec<String>, Vec<MeasurementKind>> {
     if is_full_profile_type_id(requested_name) {
         return Ok(vec![requested_name.to_owned()]);
     }
-    let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { stored_types.iter().filter(|id| rule(id)).cloned().collect() };
+    let having =
+        |rule: &dyn Fn(&str) -> bool| -> Vec<String> { stored_types.iter().filter(|id| rule(id)).cloned().collect() };
     let is_part = |id: &str| parts(id)[..2].iter().any(|part| part.eq_ignore_ascii_case(requested_name));
     let lower = requested_name.to_ascii_lowercase();
     let start = format!("{requested_name}:");
@@ -244,7 +248,9 @@ pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
 /// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
 pub fn find_missing_profile_type(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
-    Known::named(measurement_name).filter(|known| stored_types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
+    Known::named(measurement_name)
+        .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
+        .map(|known| known.usual)
 }
 
 /// Returns a warning if `requested_name` requests memory in use, but was resolved to `resolved_types` that measure allocations.
@@ -264,7 +270,8 @@ pub fn is_same_measurement(profile_type: &str, other_type: &str) -> bool {
 /// Whether the profile type `other_type` measures something similar to the queried type `queried_type`, as CPU samples do to CPU time. A
 /// user may then expect to see it in the same result.
 pub fn is_related_measurement(queried_type: &str, other_type: &str) -> bool {
-    is_same_measurement(queried_type, other_type) || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
+    is_same_measurement(queried_type, other_type)
+        || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
 }
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `preferred_type` is the better one. If a process stores

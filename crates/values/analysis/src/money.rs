@@ -38,8 +38,12 @@ impl Prices {
         let currency: String = currency.trim().chars().filter(|char| !char.is_control()).collect();
         let known = SIGNS.iter().find(|(code, sign)| code.eq_ignore_ascii_case(&currency) || *sign == currency);
         let currency = known.map_or(currency, |(code, _)| (*code).to_owned());
-        let mut prices =
-            Self { currency, core_hour: price_per_core_hour.max(0.0), gib_hour: price_per_gib_hour.max(0.0), text: String::new() };
+        let mut prices = Self {
+            currency,
+            core_hour: price_per_core_hour.max(0.0),
+            gib_hour: price_per_gib_hour.max(0.0),
+            text: String::new(),
+        };
         let priced =
             [(prices.core_hour, "core-hour"), (prices.gib_hour, "GiB-hour")].into_iter().filter(|it| it.0 > 0.0);
         let parts: Vec<String> =
@@ -63,7 +67,11 @@ impl Prices {
         let text = match amount_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {
-                format!("{}{}", if amount_per_year < 0.0 { "-" } else { "" }, self.with_currency(&format_amount(amount)))
+                format!(
+                    "{}{}",
+                    if amount_per_year < 0.0 { "-" } else { "" },
+                    self.with_currency(&format_amount(amount))
+                )
             }
         };
         YearlyCost { per_year: amount_per_year, text }

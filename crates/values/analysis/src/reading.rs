@@ -219,7 +219,8 @@ impl Readings {
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
     pub fn new(pushes_by_profile_type: Vec<PushCoverage>, params: ReadingQueryParams) -> Self {
         let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = params;
-        let are_states = is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
+        let are_states =
+            is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
         let part_count = pushes_by_profile_type.len();
         let mut processes = Vec::new();
         for (part, coverage) in pushes_by_profile_type.into_iter().enumerate() {

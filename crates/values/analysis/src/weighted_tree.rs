@@ -113,7 +113,8 @@ pub fn to_integer_weights(fractional_weights: &[f64], sample_sum_max: i64) -> Op
     if let [only] = fractional_weights {
         return Some((vec![1], *only));
     }
-    let scale = fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64 / (i64::MAX / 4) as f64;
+    let scale =
+        fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64 / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
     Some((fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale))

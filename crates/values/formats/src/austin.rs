@@ -158,7 +158,8 @@ mod tests {
     #[test]
     fn other_metrics_are_refused() {
         assert!(
-            seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: invalid Austin profile: \"1,0,2\" is not a valid measurement")
+            seen("wall", "P1;T1;a.py:main:10 1,0,2")
+                .starts_with("line 5: invalid Austin profile: \"1,0,2\" is not a valid measurement")
         );
         assert!(seen("gc", "P1 1").starts_with("unknown mode \"gc\" of Austin"));
         assert!(!is_recognised("# made by austin: 1\nmain 3\n") && !is_recognised("main 3\n# austin: 3\n"));

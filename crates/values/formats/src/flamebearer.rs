@@ -56,7 +56,9 @@ pub(crate) fn series(
     }
     let mut stacks = Stacks::new(limits, text.len());
     if !add_bars(&mut stacks, &document.flamebearer)? {
-        return Err(FormatError::malformed("the flamebearer document is not valid: the bars in `levels` do not form a valid flame graph"));
+        return Err(FormatError::malformed(
+            "the flamebearer document is not valid: the bars in `levels` do not form a valid flame graph",
+        ));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
     let unit = match metadata.units.as_str() {

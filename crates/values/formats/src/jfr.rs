@@ -111,7 +111,9 @@ pub(crate) fn series(
              jdk.ExecutionSample, or record with settings=profile",
         ));
     }
-    let message = format!("the recording is unfinished: its last {unfinished} bytes are not a complete JFR chunk and were skipped");
+    let message = format!(
+        "the recording is unfinished: its last {unfinished} bytes are not a complete JFR chunk and were skipped"
+    );
     Ok(DecodedBody {
         series,
         idle: profiles.idle,

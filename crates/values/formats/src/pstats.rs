@@ -61,12 +61,16 @@ impl<'a> Reader<'a> {
     }
 
     fn read(&mut self) -> Result<(), &'static str> {
-        let entries = self.document.entries(self.document.root).ok_or("the top-level value of the file is not a Python dictionary")?;
+        let entries = self
+            .document
+            .entries(self.document.root)
+            .ok_or("the top-level value of the file is not a Python dictionary")?;
         for [key, value] in entries {
             // Skip keys with a single item. They are markers, such as the one that Python's
             // sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
-                self.read_function(*key, *value).ok_or("an entry of the file does not describe a function with its times and callers")?;
+                self.read_function(*key, *value)
+                    .ok_or("an entry of the file does not describe a function with its times and callers")?;
             }
             if self.graph.calls.len() > self.calls_max {
                 return Err("the file lists more caller-callee pairs than a valid file of its size can hold");

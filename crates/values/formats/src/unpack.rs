@@ -32,7 +32,9 @@ pub fn decompress(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> 
     for layer in 0.. {
         let Some(codec) = Codec::of(&plain) else { break };
         if layer == LAYERS_MAX {
-            return Err(FormatError::malformed("the file has more than three layers of compression, which is the limit: decompress it first"));
+            return Err(FormatError::malformed(
+                "the file has more than three layers of compression, which is the limit: decompress it first",
+            ));
         }
         plain = match codec {
             Codec::Gzip => Bytes::copy_from_slice(Inflater::default().decompress(&plain, bytes_max)?),
@@ -72,7 +74,9 @@ impl Codec {
     fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, FormatError> {
         let name = if self == Self::Lz4 { "LZ4" } else { "Zstandard" };
         let plain = self.read(packed, bytes_max.saturating_add(1));
-        let plain = plain.map_err(|_| FormatError::malformed(format!("the {name} file is damaged or cut short, so it cannot be decompressed")))?;
+        let plain = plain.map_err(|_| {
+            FormatError::malformed(format!("the {name} file is damaged or cut short, so it cannot be decompressed"))
+        })?;
         if plain.len() > bytes_max { Err(DecodeError::TooLarge { limit: bytes_max }.into()) } else { Ok(plain.into()) }
     }
 
@@ -147,9 +151,16 @@ mod tests {
             assert_eq!(seen(packed.clone(), noise.len()).as_ref(), Ok(&noise), "{name}");
             assert!(seen(packed.clone(), noise.len() - 1).unwrap_err().contains("size limit of"), "{name}");
             let cut = packed[..packed.len() / 2].to_vec();
-            assert_eq!(seen(cut, noise.len()), Err(format!("the {name} file is damaged or cut short, so it cannot be decompressed")));
+            assert_eq!(
+                seen(cut, noise.len()),
+                Err(format!("the {name} file is damaged or cut short, so it cannot be decompressed"))
+            );
         }
         let four = (0..4).fold(TEXT.to_vec(), |plain, _| zstd(&plain));
-        assert_eq!(seen(four, 1000), Err("the file has more than three layers of compression, which is the limit: decompress it first".to_owned()));
+        assert_eq!(
+            seen(four, 1000),
+            Err("the file has more than three layers of compression, which is the limit: decompress it first"
+                .to_owned())
+        );
     }
 }

@@ -87,7 +87,8 @@ impl PushSummary {
     /// two minutes separate them.
     #[inline]
     pub fn try_merge_next(&mut self, next: &Self, summary_interval_ms: i64) -> bool {
-        let belongs = next.first_ms.abs_diff(self.first_ms) < (summary_interval_ms - self.first_ms.rem_euclid(summary_interval_ms)) as u64
+        let belongs = next.first_ms.abs_diff(self.first_ms)
+            < (summary_interval_ms - self.first_ms.rem_euclid(summary_interval_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
@@ -111,7 +112,10 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, summary_interv
 /// pushes arrive in order.
 #[inline]
 pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, summary_interval_ms: i64) {
-    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, summary_interval_ms)) {
+    if !summaries
+        .last_mut()
+        .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, summary_interval_ms))
+    {
         summaries.push(push);
     }
 }
@@ -208,7 +212,12 @@ impl PushCoverage {
 
     /// Creates an empty result.
     pub fn new(summary_interval_ms: i64) -> Self {
-        Self { cell_ms: summary_interval_ms, new_sample_labels: SampleLabelNames::default(), has_states: false, processes: Vec::new() }
+        Self {
+            cell_ms: summary_interval_ms,
+            new_sample_labels: SampleLabelNames::default(),
+            has_states: false,
+            processes: Vec::new(),
+        }
     }
 
     /// Merges another partial result. The order of the parts does not matter.

@@ -218,7 +218,11 @@ impl RecordingRuleSpec {
 
     /// Returns the labels of one series that the rule writes. `group_by_values` has an optional value for each name in `group_by`. `tenant_label` is the
     /// name and value of a label that identifies the tenant, if one is wanted.
-    pub fn output_labels(&self, group_by_values: &[Option<String>], tenant_label: Option<(&str, &str)>) -> BTreeMap<String, String> {
+    pub fn output_labels(
+        &self,
+        group_by_values: &[Option<String>],
+        tenant_label: Option<(&str, &str)>,
+    ) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
         let grouped = self.group_by.iter().zip(group_by_values);
         labels.extend(grouped.filter_map(|(name, value)| Some((output_label_name(name), value.clone()?))));

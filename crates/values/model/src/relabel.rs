@@ -147,8 +147,12 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
         Replace | Lowercase | Uppercase | HashMod | KeepEqual | DropEqual if config.target_label.is_empty() => {
             Err("target_label is missing, but the action of this relabel rule requires it")
         }
-        HashMod if config.modulus == 0 => Err("modulus is missing or 0, but the relabel action hashmod requires a positive modulus"),
-        LabelMap if config.replacement.is_empty() => Err("replacement is empty, but the relabel action labelmap requires it"),
+        HashMod if config.modulus == 0 => {
+            Err("modulus is missing or 0, but the relabel action hashmod requires a positive modulus")
+        }
+        LabelMap if config.replacement.is_empty() => {
+            Err("replacement is empty, but the relabel action labelmap requires it")
+        }
         _ => Ok(()),
     }
 }
@@ -325,12 +329,18 @@ mod tests {
                 .unwrap_err()
                 .to_string()
         };
-        assert_eq!(told(RelabelConfig::default()), "rule 2: target_label is missing, but the action of this relabel rule requires it");
+        assert_eq!(
+            told(RelabelConfig::default()),
+            "rule 2: target_label is missing, but the action of this relabel rule requires it"
+        );
         let hashed = rule(|rule| {
             rule.action = RelabelAction::HashMod;
             rule.target_label = "a".to_owned();
         });
-        assert_eq!(told(hashed), "rule 2: modulus is missing or 0, but the relabel action hashmod requires a positive modulus");
+        assert_eq!(
+            told(hashed),
+            "rule 2: modulus is missing or 0, but the relabel action hashmod requires a positive modulus"
+        );
         assert!(
             told(rule(|rule| {
                 rule.action = RelabelAction::LabelDrop;

@@ -33,5 +33,7 @@ pub fn derive_labels(service: &str, type_id: &str, label_names: &[String]) -> La
             (label_name::SAMPLE_UNIT, parts.sample_unit.as_str()),
         ]
     });
-    Labels::from_pairs(service.into_iter().chain(named).filter(|(name, _)| label_names.iter().any(|wanted| wanted == name)))
+    Labels::from_pairs(
+        service.into_iter().chain(named).filter(|(name, _)| label_names.iter().any(|wanted| wanted == name)),
+    )
 }

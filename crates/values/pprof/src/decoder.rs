@@ -78,7 +78,8 @@ impl ProfileDecoder {
     pub fn decode(&mut self, bytes: &[u8], uncompressed_bytes_max: usize) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        let uncompressed_bytes_max = if uncompressed_bytes_max == 0 { u32::MAX as usize - 1 } else { uncompressed_bytes_max };
+        let uncompressed_bytes_max =
+            if uncompressed_bytes_max == 0 { u32::MAX as usize - 1 } else { uncompressed_bytes_max };
         let message = self.inflater.decompress(bytes, uncompressed_bytes_max)?;
         self.profile.scan(message).map_err(|error| error.with_detected_format(message))?;
         self.bytes = message.len();

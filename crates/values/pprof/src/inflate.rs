@@ -71,7 +71,9 @@ impl Inflater {
                 break;
             }
             if layer == LAYERS_MAX {
-                return Err(DecodeError::Gzip("the data has more than three layers of compression, which is the limit"));
+                return Err(DecodeError::Gzip(
+                    "the data has more than three layers of compression, which is the limit",
+                ));
             }
             let packed = self.bytes().to_vec();
             self.used = 0;

@@ -148,7 +148,10 @@ impl<'a> ProtobufReader<'a> {
     #[inline(always)]
     pub fn take(&mut self, len: u64) -> Result<&'a [u8], ProtobufErrorMessage> {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
-        let (bytes, rest) = self.rest.split_at_checked(len).ok_or("the declared length of a protobuf field exceeds the remaining bytes")?;
+        let (bytes, rest) = self
+            .rest
+            .split_at_checked(len)
+            .ok_or("the declared length of a protobuf field exceeds the remaining bytes")?;
         self.rest = rest;
         Ok(bytes)
     }

@@ -31,7 +31,9 @@ pub fn append_metadata_to_encoded(
     requires_function_names: bool,
     metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMeta,
 ) -> bool {
-    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, requires_function_names) else {
+    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) =
+        read_top_level(encoded, requires_function_names)
+    else {
         return false;
     };
     let meta = metadata_from_timing(coverage);

@@ -124,7 +124,10 @@ impl Diff {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
-            ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "the growth limit of --fail-over was not checked: {nothing}");
+            ensure!(
+                self.gate.fail_over.is_none() || self.fail_if_empty,
+                "the growth limit of --fail-over was not checked: {nothing}"
+            );
             bail!(ExitError::Empty(nothing));
         };
         let screen = Screen::for_stdout();
@@ -173,7 +176,9 @@ impl Diff {
             let why = found.unjudged.first().map_or("there are no profiles", |one| one.reason.as_str());
             let has_both = found.baseline.profiles > 0 && found.candidate.profiles > 0;
             let hint = if has_both { "; `flamelake query diff` needs only one profile on each side" } else { "" };
-            bail!("no function could be tested statistically, so the growth limit of --fail-over was not checked: {why}{hint}");
+            bail!(
+                "no function could be tested statistically, so the growth limit of --fail-over was not checked: {why}{hint}"
+            );
         }
         Ok(())
     }

@@ -76,7 +76,9 @@ impl Overview {
         let selector = which.selector("{}")?;
         ensure!(
             selected_service_names(&selector).len() == 1,
-            ExitError::Usage("an overview covers exactly one service, so name one service: flamelake overview shop".to_owned())
+            ExitError::Usage(
+                "an overview covers exactly one service, so name one service: flamelake overview shop".to_owned()
+            )
         );
         let range = time::range("", from, until)?;
         let client = target.client()?;
@@ -96,7 +98,10 @@ impl Trace {
         let range = time::range("", from, until)?;
         let report = target.client()?.find_trace(&self.id, &which.selector("{}")?, range).await?;
         self.common.print(&report, |screen| draw_trace(&report, screen))?;
-        ensure!(!report.parts.is_empty(), ExitError::Empty(format!("this trace or span has no samples from {}", time::show_range(range))));
+        ensure!(
+            !report.parts.is_empty(),
+            ExitError::Empty(format!("this trace or span has no samples from {}", time::show_range(range)))
+        );
         Ok(())
     }
 }

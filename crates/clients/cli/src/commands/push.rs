@@ -116,7 +116,10 @@ pub(crate) struct SentRuns {
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
     let words = PossibleValuesParser::new(Format::ALL.map(Format::name));
-    words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format: --help lists the supported profile formats"))
+    words.try_map(|word| {
+        Format::from_name(&word.to_ascii_lowercase())
+            .ok_or("unknown format: --help lists the supported profile formats")
+    })
 }
 
 /// The format of a pushed file, and messages about parts that were skipped or changed.
@@ -421,7 +424,8 @@ impl Push {
         let bar_ref = &bar;
         let outcomes: Vec<_> = stream::iter(&sources)
             .map(|source| async move {
-                let outcome = source.send(client_ref).await.with_context(|| format!("cannot push {}", name(&source.path)));
+                let outcome =
+                    source.send(client_ref).await.with_context(|| format!("cannot push {}", name(&source.path)));
                 if let Err(error) = &outcome {
                     bar_ref.println(escape_controls(&format!("{error:#}")));
                 }

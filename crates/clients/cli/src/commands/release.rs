@@ -86,7 +86,9 @@ impl Release {
         match found.verdict {
             Verdict::Pass => Ok(()),
             Verdict::Fail => bail!(ExitError::Check(format!("the release {name} has a regression"))),
-            Verdict::NotJudged => bail!(ExitError::Empty(format!("the release {name} was not judged: the server could not check it for regressions"))),
+            Verdict::NotJudged => bail!(ExitError::Empty(format!(
+                "the release {name} was not judged: the server could not check it for regressions"
+            ))),
             Verdict::Pending if self.wait => {
                 bail!(ExitError::Empty(format!(
                     "the release {name} was not judged within --timeout {}: the server is still checking it for regressions",
@@ -94,7 +96,9 @@ impl Release {
                 )))
             }
             Verdict::Pending => {
-                bail!(ExitError::Empty(format!("the release {name} has no verdict yet on whether it has a regression: add --wait to wait for it")))
+                bail!(ExitError::Empty(format!(
+                    "the release {name} has no verdict yet on whether it has a regression: add --wait to wait for it"
+                )))
             }
         }
     }

@@ -104,9 +104,10 @@ impl FileServer {
             .kill_on_drop(true)
             .spawn()
             .context("cannot start the temporary server")?;
-        let mut greeting =
-            BufReader::new(process.stdout.take().context("internal error: cannot capture the temporary server's standard output")?)
-                .lines();
+        let mut greeting = BufReader::new(
+            process.stdout.take().context("internal error: cannot capture the temporary server's standard output")?,
+        )
+        .lines();
         let line = tokio::time::timeout(START_WITHIN, greeting.next_line())
             .await
             .context("the server did not start within a minute")??;

@@ -166,5 +166,7 @@ fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusEr
 }
 
 fn malformed_columns() -> StatusError {
-    StatusError::internal("the query result from another process is malformed: the timestamps and values of a function's time series are inconsistent")
+    StatusError::internal(
+        "the query result from another process is malformed: the timestamps and values of a function's time series are inconsistent",
+    )
 }

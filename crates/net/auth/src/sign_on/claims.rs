@@ -45,7 +45,9 @@ pub(super) enum NoGroup {
         "the provider names the group {sent}, but auth.tokens-file names it {listed}: if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
-    #[error("the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}")]
+    #[error(
+        "the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}"
+    )]
     Unlisted { claim: String, groups: String },
 }
 

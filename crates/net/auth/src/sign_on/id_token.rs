@@ -76,7 +76,9 @@ impl PublicKey {
             ("RSA", AlgorithmFamily::Rsa) => DecodingKey::from_rsa_components(&self.n, &self.e)?,
             ("EC", AlgorithmFamily::Ec) => DecodingKey::from_ec_components(&self.x, &self.y)?,
             (kind, _) => {
-                bail!("the ID token is signed by \"{algorithm:?}\" with a key of kind {kind:?}, which is not supported: make the provider sign with RSA or ECDSA")
+                bail!(
+                    "the ID token is signed by \"{algorithm:?}\" with a key of kind {kind:?}, which is not supported: make the provider sign with RSA or ECDSA"
+                )
             }
         })
     }

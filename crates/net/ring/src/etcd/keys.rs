@@ -57,7 +57,8 @@ impl Keys {
 
     fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<KeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
-        let name = key.strip_prefix(&self.root).ok_or("the etcd key does not start with the value of ring.etcd.prefix")?;
+        let name =
+            key.strip_prefix(&self.root).ok_or("the etcd key does not start with the value of ring.etcd.prefix")?;
         match name.split_once('/') {
             None if name == "epoch" => Ok(KeyChange::Epoch(stored(value, number)?)),
             None if name == "origin" => Ok(KeyChange::Origin(stored(value, ulid)?)),

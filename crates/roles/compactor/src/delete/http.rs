@@ -78,7 +78,9 @@ async fn show(
 ) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
     let id = Ulid::from_string(&id).map_err(|_| {
-        StatusError::invalid_argument("the id of the delete request is invalid: GET /api/v1/delete lists the existing requests with their ids")
+        StatusError::invalid_argument(
+            "the id of the delete request is invalid: GET /api/v1/delete lists the existing requests with their ids",
+        )
     })?;
     match deletes.compactor.delete_status(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),

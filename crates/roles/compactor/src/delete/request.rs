@@ -29,7 +29,9 @@ impl DeleteRequest {
             )));
         }
         if selector.trim().is_empty() {
-            return Err(StatusError::invalid_argument("the selector is empty: name the profiles to delete, or use the selector {} to delete all profiles"));
+            return Err(StatusError::invalid_argument(
+                "the selector is empty: name the profiles to delete, or use the selector {} to delete all profiles",
+            ));
         }
         let start = start.unwrap_or(TimestampMs(i64::MIN));
         let end = end.unwrap_or(TimestampMs(i64::MAX));

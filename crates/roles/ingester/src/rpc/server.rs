@@ -28,7 +28,10 @@ impl std::fmt::Debug for IngesterRpc {
 
 /// Builds the ingester's gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It refuses messages larger than
 /// `message_bytes_max`.
-pub fn ingester_service(ingester: Arc<dyn IngesterApi>, message_bytes_max: usize) -> IngesterServiceServer<IngesterRpc> {
+pub fn ingester_service(
+    ingester: Arc<dyn IngesterApi>,
+    message_bytes_max: usize,
+) -> IngesterServiceServer<IngesterRpc> {
     IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(message_bytes_max)
 }
 

@@ -38,7 +38,9 @@ impl Checker<'_> {
     pub(crate) fn heatmap(&self, input: &HeatmapInput) -> Result<Option<CheckedHeatmap>, StatusError> {
         let step_ms = step_ms(input.step)?;
         if input.limit < 0 {
-            return Err(StatusError::invalid_argument("limit must not be negative: it is the maximum number of series in the heatmap"));
+            return Err(StatusError::invalid_argument(
+                "limit must not be negative: it is the maximum number of series in the heatmap",
+            ));
         }
         if input.start >= input.end {
             return Err(StatusError::invalid_argument("start must be before end in the time range of a heatmap"));
@@ -60,8 +62,12 @@ fn dot_kind(number: i32) -> Result<HeatmapDotKind, StatusError> {
     match number {
         1 => Ok(HeatmapDotKind::Profile),
         2 => Ok(HeatmapDotKind::Span),
-        0 => Err(StatusError::invalid_argument("query_type is required: individual (a heatmap of single profiles) or span (a heatmap of spans)")),
-        other => Err(StatusError::invalid_argument(format!("unknown heatmap query type {other}: set query_type to individual or span"))),
+        0 => Err(StatusError::invalid_argument(
+            "query_type is required: individual (a heatmap of single profiles) or span (a heatmap of spans)",
+        )),
+        other => Err(StatusError::invalid_argument(format!(
+            "unknown heatmap query type {other}: set query_type to individual or span"
+        ))),
     }
 }
 
@@ -69,12 +75,14 @@ fn wants_exemplars(number: i32, kind: HeatmapDotKind) -> Result<bool, StatusErro
     match (number, kind) {
         (0 | 1, _) => Ok(false),
         (2, HeatmapDotKind::Profile) | (3, HeatmapDotKind::Span) => Ok(true),
-        (2, HeatmapDotKind::Span) => {
-            Err(StatusError::invalid_argument("individual exemplars are only available for individual heatmaps: set exemplar_type and query_type both to individual, or both to span"))
-        }
-        (3, HeatmapDotKind::Profile) => {
-            Err(StatusError::invalid_argument("span exemplars are only available for span heatmaps: set exemplar_type and query_type both to span, or both to individual"))
-        }
-        (other, _) => Err(StatusError::invalid_argument(format!("unknown exemplar type {other}: set exemplar_type to none, individual or span"))),
+        (2, HeatmapDotKind::Span) => Err(StatusError::invalid_argument(
+            "individual exemplars are only available for individual heatmaps: set exemplar_type and query_type both to individual, or both to span",
+        )),
+        (3, HeatmapDotKind::Profile) => Err(StatusError::invalid_argument(
+            "span exemplars are only available for span heatmaps: set exemplar_type and query_type both to span, or both to individual",
+        )),
+        (other, _) => Err(StatusError::invalid_argument(format!(
+            "unknown exemplar type {other}: set exemplar_type to none, individual or span"
+        ))),
     }
 }

@@ -100,7 +100,9 @@ fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError
     }
     let change_min = request.min_change.unwrap_or(usual.change_min);
     if !(0.0..=1.0).contains(&change_min) {
-        return Err(StatusError::invalid_argument("the field min_change must be from 0 to 1, because it is a fraction of the total cost"));
+        return Err(StatusError::invalid_argument(
+            "the field min_change must be from 0 to 1, because it is a fraction of the total cost",
+        ));
     }
     let limit = request.limit.unwrap_or(usual.limit);
     let limit_max = if request.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };

@@ -99,7 +99,9 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
 
 fn parts(lists: &[String]) -> Result<Vec<Part>, StatusError> {
     let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
-    let invalid = |error: ValueError| StatusError::invalid_argument(format!("cannot parse the request: the parameter include has an {error}"));
+    let invalid = |error: ValueError| {
+        StatusError::invalid_argument(format!("cannot parse the request: the parameter include has an {error}"))
+    };
     names.map(|name| Part::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }
 

@@ -207,7 +207,9 @@ impl Transfer<'_> {
         // deletes.
         storage.bucket.delete(&block_json_key(target, id)).await?;
         match outcome {
-            CommitOutcome::Invalid { why, .. } => bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again"),
+            CommitOutcome::Invalid { why, .. } => {
+                bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again")
+            }
             _ => bail!(RIVAL),
         }
     }

@@ -25,8 +25,8 @@ impl UndoList {
             "tenant" => TenantId::parse(name).ok().map(|tenant| self.tenants.insert(tenant)),
             _ => None,
         };
-        is_known
-            .map(drop)
-            .with_context(|| format!("invalid --undo {flag_value:?}: expected the id of a delete request, token:NAME or tenant:NAME"))
+        is_known.map(drop).with_context(|| {
+            format!("invalid --undo {flag_value:?}: expected the id of a delete request, token:NAME or tenant:NAME")
+        })
     }
 }

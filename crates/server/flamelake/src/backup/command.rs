@@ -49,7 +49,9 @@ impl Command {
         };
         let tenants: BTreeSet<_> = words[1..].iter().map(|name| parse_tenant(name)).collect::<Result<_, _>>()?;
         if matches!(action, Action::Restore { new_name: Some(_), .. }) && tenants.len() != 1 {
-            bail!(ExitError::usage_error("--as requires exactly one tenant: write flamelake admin restore TENANT --as NAME"));
+            bail!(ExitError::usage_error(
+                "--as requires exactly one tenant: write flamelake admin restore TENANT --as NAME"
+            ));
         }
         Ok(Some(Self { tenants, action }))
     }

@@ -31,7 +31,9 @@ pub(super) fn script(storage: &StorageConfig, blocks: &Blocks<'_>, secrets: Secr
         "filesystem" => (String::new(), folder(Path::new(&storage.filesystem.dir))?),
         "s3" => (s3(&storage.s3, secrets), format!("s3://{}", storage.s3.bucket_name)),
         "in-memory" => {
-            bail!("storage.backend is in-memory, so flamelake sql cannot read the server's data: use the filesystem or s3 backend")
+            bail!(
+                "storage.backend is in-memory, so flamelake sql cannot read the server's data: use the filesystem or s3 backend"
+            )
         }
         other => bail!(
             "storage.backend is {other}: flamelake sql supports only folders and S3. Copy tenants/{}/ to a folder with the tools of that \

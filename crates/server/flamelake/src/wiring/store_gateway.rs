@@ -73,5 +73,7 @@ async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<LocalCache>> {
     let registry = deps.registry.clone();
     let open = move || LocalCache::open(&config, clock, &registry);
     let opened = flamelake_runtime::spawn_blocking(open).await?;
-    opened.map(Some).with_context(|| format!("cannot open the local cache {local_cache_dir} (store-gateway.local-cache-dir)"))
+    opened
+        .map(Some)
+        .with_context(|| format!("cannot open the local cache {local_cache_dir} (store-gateway.local-cache-dir)"))
 }

@@ -99,7 +99,10 @@ impl AdminService {
                 {
                     match from_json(bytes) {
                         Ok(own) => sum.add(&own, None),
-                        Err(_) => warn!(key, "a file of saved usage counters is damaged, so the usage report does not include its counts"),
+                        Err(_) => warn!(
+                            key,
+                            "a file of saved usage counters is damaged, so the usage report does not include its counts"
+                        ),
                     }
                 }
             }

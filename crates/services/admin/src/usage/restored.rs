@@ -58,7 +58,8 @@ impl RestoredProfilesRecorder {
             if gained.is_empty() {
                 continue;
             }
-            let stored = if self.begun_days.insert(day) { Some(self.count_stored(target_catalog, day).await?) } else { None };
+            let stored =
+                if self.begun_days.insert(day) { Some(self.count_stored(target_catalog, day).await?) } else { None };
             let credit = |statement: &mut Statement| {
                 let usage = statement.days.entry(to_date(day).to_string()).or_default();
                 if let Some(stored) = &stored {

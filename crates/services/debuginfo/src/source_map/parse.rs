@@ -109,7 +109,9 @@ impl SourceMap {
                 .into_iter()
                 .try_for_each(|it| self.add(it.map, offset.shift(it.offset.line, it.offset.column)));
         }
-        let mappings = raw.mappings.ok_or("the source map has neither mappings nor sections: it needs the field `mappings` or `sections`")?;
+        let mappings = raw
+            .mappings
+            .ok_or("the source map has neither mappings nor sections: it needs the field `mappings` or `sections`")?;
         let first_source = self.sources.len();
         let first_name = self.names.len();
         let root = raw.source_root.filter(|root| root.len() <= super::TEXT_BYTES_MAX).unwrap_or_default();

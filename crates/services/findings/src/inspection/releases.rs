@@ -161,8 +161,7 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
         (None, Some((_, obstacle @ NoVerdictReason::TooYoung))) => verdict(Verdict::Pending, obstacle.to_string()),
         (None, Some((_, obstacle))) => verdict(Verdict::NotJudged, obstacle.to_string()),
         (None, None) => {
-            let reason =
-                "This release has no CPU, wall time or allocation profiles, or its service has too many versions or environments to check.";
+            let reason = "This release has no CPU, wall time or allocation profiles, or its service has too many versions or environments to check.";
             verdict(Verdict::NotJudged, reason.to_owned())
         }
     }

@@ -132,7 +132,11 @@ impl BlockReader {
     }
 
     /// Estimates how many bytes are prefetched for a partition, not counting small files and cached data.
-    pub fn estimate_read_ahead_bytes(&self, partition_number: u16, data_to_read: ReadRequirements) -> Result<u64, ReadError> {
+    pub fn estimate_read_ahead_bytes(
+        &self,
+        partition_number: u16,
+        data_to_read: ReadRequirements,
+    ) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
             let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleReadMode::Summed);
@@ -155,7 +159,11 @@ impl BlockReader {
     /// It fetches only rows whose position is known from `block.json`. The samples of a time range can be located only after the list of
     /// profiles has been read: see [`plan_sample_fetch`](Self::plan_sample_fetch).
     #[boxed]
-    pub async fn read_ahead(&self, partition_numbers: &[u16], data_to_read: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
+    pub async fn read_ahead(
+        &self,
+        partition_numbers: &[u16],
+        data_to_read: ReadRequirements,
+    ) -> Result<ReadAheadGuard, ReadError> {
         self.fetch_all_ahead(self.table_rows(partition_numbers, data_to_read)?).await
     }
 
@@ -241,7 +249,11 @@ impl BlockReader {
     ///
     /// If there are very many profiles, only the series are fetched. Their labels then narrow down which profiles are needed.
     #[boxed]
-    pub async fn read_index_ahead(&self, partition_numbers: &[u16], data_to_read: ReadRequirements) -> Result<ReadAheadGuard, ReadError> {
+    pub async fn read_index_ahead(
+        &self,
+        partition_numbers: &[u16],
+        data_to_read: ReadRequirements,
+    ) -> Result<ReadAheadGuard, ReadError> {
         let index = ReadRequirements { symbols: None, functions: false, ..data_to_read };
         // Skip partitions whose series are cached. The query can match their labels at once, and then fetch only the profiles that it
         // needs.
@@ -252,8 +264,10 @@ impl BlockReader {
             let rows = self.rows(*part, Table::Profiles)?;
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
-        let mut wanted = self
-            .table_rows(&partition_numbers, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
+        let mut wanted = self.table_rows(
+            &partition_numbers,
+            if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index },
+        )?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }

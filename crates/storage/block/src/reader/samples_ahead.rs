@@ -64,7 +64,9 @@ impl SampleFetchPlan {
         let mut most = partition_numbers.len();
         let mut count = partition_numbers.len();
         while least < most {
-            match reader.bytes_to_fetch(&self.table_rows(reader, &partition_numbers[..count]).await?).await? <= bytes_max {
+            match reader.bytes_to_fetch(&self.table_rows(reader, &partition_numbers[..count]).await?).await?
+                <= bytes_max
+            {
                 true => least = count,
                 false => most = count - 1,
             }
@@ -111,7 +113,11 @@ impl SampleFetchPlan {
 
 impl BlockReader {
     /// Whether a query needs samples of these partitions that are not cached.
-    pub fn needs_uncached_samples(&self, partition_numbers: &[u16], read_mode: SampleReadMode) -> Result<bool, ReadError> {
+    pub fn needs_uncached_samples(
+        &self,
+        partition_numbers: &[u16],
+        read_mode: SampleReadMode,
+    ) -> Result<bool, ReadError> {
         let needs = ReadRequirements { samples: Some(read_mode), ..ReadRequirements::default() };
         for &part in partition_numbers {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();

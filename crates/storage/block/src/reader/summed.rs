@@ -32,7 +32,9 @@ impl BlockReader {
     ) -> Result<(), ReadError> {
         let index = self.index(partition_number).await?;
         if !self.has_rollups(partition_number)? {
-            return self.emit_profiles(partition_number, index, &pieces(index, series_indexes, from, to), true, sink).await;
+            return self
+                .emit_profiles(partition_number, index, &pieces(index, series_indexes, from, to), true, sink)
+                .await;
         }
         let rollups = self.rollups(partition_number).await?;
         let SumSources { sums, rest } = SumSources::new(index, rollups, series_indexes, from, to);

@@ -20,7 +20,11 @@ type Gaps = Vec<(TimestampNs, TimestampNs)>;
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
     /// their fields `series` and `owner`, and then by time. They are decoded once and cached.
-    pub async fn read_push_summaries(&self, partition_number: u16, section: PushSectionId) -> Result<&[PushSummaryRow], ReadError> {
+    pub async fn read_push_summaries(
+        &self,
+        partition_number: u16,
+        section: PushSectionId,
+    ) -> Result<&[PushSummaryRow], ReadError> {
         let (at, rows) = self.find_section(partition_number, section)?;
         let read = || async {
             let series = 0..self.series_index(partition_number).await?.entries.len() as i64;
@@ -36,7 +40,9 @@ impl BlockReader {
             self.count_cached(size_of_val(&*rows));
             Ok(rows)
         };
-        Ok(self.kept(partition_number)?.pushes.get_or_init(Box::default)[at].get_or_try_init(|| Box::pin(read())).await?)
+        Ok(self.kept(partition_number)?.pushes.get_or_init(Box::default)[at]
+            .get_or_try_init(|| Box::pin(read()))
+            .await?)
     }
 
     /// Returns the index of a section of the table `pushes`, and the section's rows in the file.
@@ -61,7 +67,13 @@ impl BlockReader {
     ) -> Result<Gaps, ReadError> {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
         let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series: series_index, ..batch });
-        self.emit_pieces(PieceOrigin::Service(partition_number), None, &as_pieces(&as_profiles(&rollups)), &mut as_series).await?;
+        self.emit_pieces(
+            PieceOrigin::Service(partition_number),
+            None,
+            &as_pieces(&as_profiles(&rollups)),
+            &mut as_series,
+        )
+        .await?;
         Ok(gaps)
     }
 

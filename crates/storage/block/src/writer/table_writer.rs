@@ -102,7 +102,10 @@ impl TableWriter {
         let fields = self.schema.fields();
         let fit = |(column, field): (&Column, &Arc<Field>)| column.rows() == rows && column.matches_field(field);
         if columns.len() != fields.len() || !columns.iter().zip(fields).all(fit) {
-            return Err(ParquetError::General("internal error: the block writer was given columns that do not match the schema of the table".to_owned()));
+            return Err(ParquetError::General(
+                "internal error: the block writer was given columns that do not match the schema of the table"
+                    .to_owned(),
+            ));
         }
         if rows == 0 {
             return Ok(());

@@ -148,7 +148,10 @@ impl Bucket {
     /// It releases the keys that the arbiter still reserves although their objects exist. It also deletes the writers' temporary objects
     /// that are older than `staged_object_min_age`. Returns the number of released keys and the number of deleted objects.
     #[boxed]
-    pub async fn clean_up_unfinished_creates(&self, staged_object_min_age: Duration) -> Result<(usize, usize), StorageError> {
+    pub async fn clean_up_unfinished_creates(
+        &self,
+        staged_object_min_age: Duration,
+    ) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let mut names = 0;
@@ -159,7 +162,8 @@ impl Bucket {
                 names += 1;
             }
         }
-        let before_ms = self.now_ms().saturating_sub(i64::try_from(staged_object_min_age.as_millis()).unwrap_or(i64::MAX));
+        let before_ms =
+            self.now_ms().saturating_sub(i64::try_from(staged_object_min_age.as_millis()).unwrap_or(i64::MAX));
         for entry in self.list(FOLDER).await? {
             if entry.last_modified_ms < before_ms {
                 self.delete_staged(&entry.key).await;

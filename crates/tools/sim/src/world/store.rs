@@ -172,7 +172,9 @@ impl SimStore {
         });
         let response = world.send_request(self.process, there, back, move |world| {
             let outcome = match fault {
-                RequestFault::Refused => Err(broken("the simulated object store refused the request with status 503 (slow down)")),
+                RequestFault::Refused => {
+                    Err(broken("the simulated object store refused the request with status 503 (slow down)"))
+                }
                 RequestFault::Cut => Err(broken("cannot reach the simulated object store: connection refused")),
                 RequestFault::Conflict => {
                     Err(Error::AlreadyExists { path: key.clone(), source: "409 conflict".into() })
@@ -200,7 +202,11 @@ impl SimStore {
                 RequestFault::Done => format!("{operation} {key}: {result}"),
                 fault => format!("{operation} {key}: {result} ({fault:?})"),
             });
-            if fault == RequestFault::AnswerLost { Err(broken("the simulated object store responded with status 500 (internal error)")) } else { outcome }
+            if fault == RequestFault::AnswerLost {
+                Err(broken("the simulated object store responded with status 500 (internal error)"))
+            } else {
+                outcome
+            }
         });
         response.await
     }
@@ -257,7 +263,9 @@ impl ObjectStore for SimStore {
         let (key, object) = self.request("get", location.as_ref(), work).await?;
         let size = object.bytes.len() as u64;
         let range = match &options.range {
-            Some(range) => range.as_range(size).map_err(|_| broken("the requested byte range is outside the simulated object (status 416)"))?,
+            Some(range) => range
+                .as_range(size)
+                .map_err(|_| broken("the requested byte range is outside the simulated object (status 416)"))?,
             None => 0..size,
         };
         let bytes = object.bytes.slice(range.start as usize..range.end as usize);
@@ -287,7 +295,11 @@ impl ObjectStore for SimStore {
                         objects.deleted.insert(key.clone());
                     }
                 }
-                if left > 0 && keys.len() > 1 { Err(broken("the simulated object store failed to delete some of the objects (status 500)")) } else { Ok(()) }
+                if left > 0 && keys.len() > 1 {
+                    Err(broken("the simulated object store failed to delete some of the objects (status 500)"))
+                } else {
+                    Ok(())
+                }
             };
             store.request("delete", first.as_ref(), work).await?;
             Ok(stream::iter(locations.into_iter().map(Ok).collect::<Vec<_>>()))

@@ -119,7 +119,9 @@ impl Comparison {
         if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth_fraction) {
             return SlowdownCheckOutcome::InDoubt(doubt);
         }
-        if let Some(total) = self.total_change.filter(|total| *total > max_growth_fraction && self.work_change.is_none()) {
+        if let Some(total) =
+            self.total_change.filter(|total| *total > max_growth_fraction && self.work_change.is_none())
+        {
             return SlowdownCheckOutcome::UnknownWork(total);
         }
         match self.ceiling {
@@ -136,15 +138,21 @@ impl Comparison {
 
     /// Describes in a few sentences whether the cost grew by more than `max_growth_fraction`, a fraction of the baseline's total.
     /// `quote_function_name` escapes function names for the output format.
-    pub fn describe_growth_check(&self, max_growth_fraction: f64, quote_function_name: impl Fn(&str) -> String) -> String {
+    pub fn describe_growth_check(
+        &self,
+        max_growth_fraction: f64,
+        quote_function_name: impl Fn(&str) -> String,
+    ) -> String {
         let most = format_percent(max_growth_fraction);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
         let outcome = match self.check_growth_limit(max_growth_fraction) {
             SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
-                let what =
-                    function.map_or_else(|| "the total grew by".to_owned(), |name| format!("{} adds", quote_function_name(name)));
+                let what = function.map_or_else(
+                    || "the total grew by".to_owned(),
+                    |name| format!("{} adds", quote_function_name(name)),
+                );
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
             }
             SlowdownCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),

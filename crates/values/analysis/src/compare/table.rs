@@ -93,7 +93,9 @@ impl ComparisonTable {
         let mut paths = CallPathUnion::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
-        for (side, (trees, weight)) in (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part))) {
+        for (side, (trees, weight)) in
+            (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part)))
+        {
             let mut values = paths.add_tree_set(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));

@@ -53,7 +53,11 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
 
 /// Lists the kinds of profile that the service's SDK supports but that are not in `received_topics`, each with instructions for enabling
 /// it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
-pub fn list_missing_profile_kinds(service: &str, sdk_label_values: &[&str], received_topics: &[Topic]) -> Vec<MissingKind> {
+pub fn list_missing_profile_kinds(
+    service: &str,
+    sdk_label_values: &[&str],
+    received_topics: &[Topic],
+) -> Vec<MissingKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
     let describe = |&(topic, how): &(Topic, &str)| {

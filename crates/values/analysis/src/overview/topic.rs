@@ -69,8 +69,9 @@ impl Topic {
 /// another unit, the count is left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
 pub fn list_overview_measurement_kinds(profile_type_ids: &[String]) -> Vec<MeasurementKind> {
     let is_count = |id: &str| sample_unit_of(id) == "count";
-    let has_amount =
-        |id: &str| profile_type_ids.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
+    let has_amount = |id: &str| {
+        profile_type_ids.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next())
+    };
     let mut kinds = group_types_by_measurement(profile_type_ids);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
     kinds.sort_by_key(Topic::from_kind);

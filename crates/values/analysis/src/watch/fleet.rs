@@ -168,7 +168,12 @@ impl ServiceProcesses {
 
     /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`USAGE_INTERVAL_MS`].
     /// `is_snapshot_type` is true for snapshot values such as memory in use.
-    pub fn from_readings(selector: Selector, readings: &Readings, is_snapshot_type: bool, version_labels: &[String]) -> Self {
+    pub fn from_readings(
+        selector: Selector,
+        readings: &Readings,
+        is_snapshot_type: bool,
+        version_labels: &[String],
+    ) -> Self {
         let processes = readings.processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
             points: to_points(&process.periods, is_snapshot_type),

@@ -291,7 +291,10 @@ impl LeakCheckPlan {
     /// interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
     pub fn check_function_for_leak(&self, interval_sums_by_process: &[BTreeMap<i64, f64>]) -> LeakVerdict {
         let level = |at: usize, point: &ProcessUsagePoint| {
-            interval_sums_by_process.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
+            interval_sums_by_process
+                .get(at)
+                .and_then(|sums| sums.get(&point.cell()))
+                .map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
         let mut uptimes = self.cut(level);
         let processes = &self.fleet.processes;

@@ -183,7 +183,9 @@ impl<'a> Parser<'a> {
             "cfi" | "cfl" => self.callee_file = Some(self.name(Names::Files, value)?),
             "cfn" => self.callee_name = Some(self.name(Names::Functions, value)?),
             "calls" | "rcalls" => {
-                let name = self.callee_name.ok_or("a `calls=` line is not preceded by a `cfn=` line that names the called function")?;
+                let name = self
+                    .callee_name
+                    .ok_or("a `calls=` line is not preceded by a `cfn=` line that names the called function")?;
                 let object = self.callee_object.take().unwrap_or(self.object);
                 let file = self.callee_file.take().unwrap_or(self.inlined_file);
                 self.owner = Owner::Call(self.function([object, file, name]));
@@ -247,7 +249,9 @@ impl<'a> Parser<'a> {
             None => Ok(self.intern(value)),
             Some((id, "")) => match self.compressed.get(&(names, id)) {
                 Some(text) => Ok(*text),
-                None if names == Names::Functions => Err(format!("the function id ({id}) is used before a line defines its name")),
+                None if names == Names::Functions => {
+                    Err(format!("the function id ({id}) is used before a line defines its name"))
+                }
                 None => Ok(0),
             },
             Some((id, name)) => {

@@ -59,7 +59,7 @@ fn damage_is_reported() {
         ("events: A\nfn=f\n0 3\nfn=g\n0 -1\n", "f 3\n1 negative self costs of the event A were left out"),
         ("events: A\nfn=f\n0 1,300\n0 1\n", "line 3: \"1,300\" is not a whole number"),
         ("events: A\nfn=f\n0 1 2\n0 1\n", "line 3: the line has more costs than the `events:` line declares"),
-        ("events: A\nfn=(4)\n0 1\n", "line 2: the name (4) is used before it is defined"),
+        ("events: A\nfn=(4)\n0 1\n", "line 2: the function id (4) is used before a line defines its name"),
         ("events: A\n0 1\nfn=f\n", "line 2: costs appear before the first `fn=` line"),
         (&format!("events:{many}\nfn=f\n"), "more than 64 events"),
     ] {

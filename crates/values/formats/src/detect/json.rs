@@ -140,7 +140,9 @@ impl<'de> Visitor<'de> for &mut Keys {
                     self.0.retain(|known| *known != "$schema");
                 }
             } else if self.certain_format().is_some() {
-                return Err(A::Error::custom("not a failure: JSON parsing stopped early because the profile format has been identified"));
+                return Err(A::Error::custom(
+                    "not a failure: JSON parsing stopped early because the profile format has been identified",
+                ));
             } else {
                 map.next_value::<IgnoredAny>()?;
             }

@@ -371,7 +371,11 @@ fn complete_chunks_count_where_the_last_is_not() {
     let whole = Chunk::default().samples(3, "STATE_RUNNABLE").bytes();
     let expected = [(CPU, 30 * MS)];
     let told = |recording: &[u8]| super::series(recording, None, &source("a"), limits()).unwrap().skipped;
-    let left_out = |bytes: usize| vec![format!("the recording is unfinished: its last {bytes} bytes were left out")];
+    let left_out = |bytes: usize| {
+        vec![format!(
+            "the recording is unfinished: its last {bytes} bytes are not a complete JFR chunk and were skipped"
+        )]
+    };
     assert!(told(&whole).is_empty());
     for cut in 1..whole.len() {
         let recording = [&whole[..], &whole[..cut]].concat();
@@ -396,7 +400,7 @@ fn complete_chunks_count_where_the_last_is_not() {
 fn what_is_refused_says_why() {
     let good = recording();
     let refused = |bytes: &[u8]| series(bytes, None, &source("a"), limits()).unwrap_err().to_string();
-    assert_eq!(refused(b""), "the recording is empty");
+    assert_eq!(refused(b""), "the JFR recording is empty: it has 0 bytes");
     assert_eq!(refused(&[&[0][..], &good[1..]].concat()), "this is not a JFR recording: it does not start with FLR");
     for cut in 1..good.len() {
         assert!(refused(&good[..cut]).starts_with("the recording is unfinished"), "{cut}");

@@ -38,7 +38,9 @@ pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), S
             check_index("link_index", sample.link_index, tables.link_table.len())?;
             check_indexes("attribute_indices", &sample.attribute_indices, tables.attribute_table.len())?;
             if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
-                return Err("an OTLP sample has neither values nor timestamps, but needs at least one of them".to_owned());
+                return Err(
+                    "an OTLP sample has neither values nor timestamps, but needs at least one of them".to_owned()
+                );
             }
             locations = locations.saturating_add(weights.sample(sample));
             if locations > LOCATIONS_MAX {

@@ -213,7 +213,9 @@ fn profiles7(
         return Err("sample type is missing: each OTLP profile must set `sample_type`".to_owned());
     }
     if types > TYPES_MAX {
-        return Err(format!("an OTLP profile has {types} sample types, the limit is {TYPES_MAX}: send fewer sample types per profile"));
+        return Err(format!(
+            "an OTLP profile has {types} sample types, the limit is {TYPES_MAX}: send fewer sample types per profile"
+        ));
     }
     Ok(profile.sample_types.iter().enumerate().map(one).collect())
 }
@@ -230,7 +232,9 @@ fn sample7(
         range.ok_or("a sample of an OTLP 1.7 profile refers to a range outside the profile's `location_indices`")?;
     *locations += range.len();
     if *locations > LOCATIONS_MAX {
-        return Err(format!("the samples of the OTLP request have more than {LOCATIONS_MAX} locations in total: send smaller requests"));
+        return Err(format!(
+            "the samples of the OTLP request have more than {LOCATIONS_MAX} locations in total: send smaller requests"
+        ));
     }
     tables.stack_table.push(Stack { location_indices: range.to_vec() });
     Ok(Sample {

@@ -55,12 +55,15 @@ fn calls_without_a_caller_are_at_the_root() {
 #[test]
 fn only_data_is_read() {
     let with = |value: &[u8]| render_file(dictionary([[key("f"), value.to_vec()]]));
-    assert_eq!(with(b"c\0\0\0\0"), "not a cProfile (pstats) file: it contains Python code, and only data is read");
+    assert_eq!(
+        with(b"c\0\0\0\0"),
+        "not a cProfile (pstats) file: the file contains a Python code object, but only plain data is accepted"
+    );
     assert!(with(b"\xa9\x01r\0\0\0\0").ends_with("a reference points to a value that does not exist"));
-    assert!(with(&b")\x01".repeat(100_000)).ends_with("it is nested too deeply"));
+    assert!(with(&b")\x01".repeat(100_000)).ends_with("the Python values in the file are nested too deeply"));
     assert!(with(b"(\xff\xff\xff\x7fN").ends_with("unknown type 0x30"));
     assert!(with(b"s\xff\xff\xff\x7f").ends_with("it is cut short"));
-    assert!(with(b"N").ends_with("an entry is not a function with its times and callers"));
+    assert!(with(b"N").ends_with("an entry of the file does not describe a function with its times and callers"));
 }
 
 proptest! {

@@ -150,5 +150,8 @@ fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) ->
     if count <= max {
         return Ok(());
     }
-    Err(StatusError::resource_exhausted(format!("the query result exceeds a size limit, because it has more than {}", limit_and_advice())))
+    Err(StatusError::resource_exhausted(format!(
+        "the query result exceeds a size limit, because it has more than {}",
+        limit_and_advice()
+    )))
 }

@@ -279,7 +279,12 @@ fn one_source_holds_as_much_as_two() {
     assert_eq!(one, two);
     let refusal = one.unwrap_err();
     assert_eq!(refusal.code, ErrorCode::ResourceExhausted);
-    assert!(refusal.message.starts_with("the answer has more than 24 points or 1000000 profiles"), "{refusal}");
+    assert!(
+        refusal.message.starts_with(
+            "the query result exceeds a size limit, because it has more than 24 points or 1000000 profiles"
+        ),
+        "{refusal}"
+    );
 }
 
 #[test]

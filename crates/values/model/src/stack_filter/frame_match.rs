@@ -40,7 +40,9 @@ impl FramePattern {
         let (kind, value) = text.split_once(':').unwrap_or_default();
         let test = match kind.to_ascii_lowercase().as_str() {
             _ if text.is_empty() => {
-                return Err("the value is missing from the filter term: add a function name or a pattern after =".to_owned());
+                return Err(
+                    "the value is missing from the filter term: add a function name or a pattern after =".to_owned()
+                );
             }
             "name" => Test::Name(value.to_owned()),
             "regex" if !value.starts_with(':') => compile(value)?,
@@ -52,7 +54,12 @@ impl FramePattern {
                 "runtime" => CodeOrigin::Runtime,
                 "library" => CodeOrigin::Library,
                 "own" => CodeOrigin::Own,
-                _ => return Err("unknown code origin in the filter term: use origin:runtime, origin:library or origin:own".to_owned()),
+                _ => {
+                    return Err(
+                        "unknown code origin in the filter term: use origin:runtime, origin:library or origin:own"
+                            .to_owned(),
+                    );
+                }
             }),
             _ => compile(text)?,
         };

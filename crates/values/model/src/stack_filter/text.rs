@@ -52,7 +52,8 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some(inside) = rest.strip_prefix(quote) {
-        let (part, after) = inside.split_once(quote).ok_or("the closing quote is missing from the value of the filter term")?;
+        let (part, after) =
+            inside.split_once(quote).ok_or("the closing quote is missing from the value of the filter term")?;
         parts.push(part);
         rest = after;
     }

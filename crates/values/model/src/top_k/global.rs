@@ -82,7 +82,11 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
 
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not be 0.
     /// `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn find(tree_set_per_profile: [TreeSet; SIDES], max_nodes: usize, requested_nodes: &TopKRequest) -> TopKOutcome<SIDES> {
+    pub fn find(
+        tree_set_per_profile: [TreeSet; SIDES],
+        max_nodes: usize,
+        requested_nodes: &TopKRequest,
+    ) -> TopKOutcome<SIDES> {
         let trees = tree_set_per_profile.map(TreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]

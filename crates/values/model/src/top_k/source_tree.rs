@@ -130,7 +130,12 @@ impl SourceTree {
         parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
         text_of_name_id: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let trie = CallTrie::from_paths(&mut nodes_with_self_values, source_node_count, parent_and_name_id_of, text_of_name_id);
+        let trie = CallTrie::from_paths(
+            &mut nodes_with_self_values,
+            source_node_count,
+            parent_and_name_id_of,
+            text_of_name_id,
+        );
         Self { is_shared: false, ..Self::from_values(Arc::new(trie), nodes_with_self_values) }
     }
 

@@ -86,13 +86,13 @@ fn the_codec_is_what_its_page_says() {
 #[test]
 fn malformed_bytes_are_told_where() {
     for (bytes, what) in [
-        (&[][..], "malformed tree at byte 0: unexpected end of input"),
-        (&[2], "malformed tree at byte 1: unknown format version"),
-        (&[1, 9], "malformed tree at byte 2: a count exceeds the remaining input"),
-        (&[1, 1, 1, 0xff, 0], "malformed tree at byte 3: a name is not UTF-8"),
-        (&[1, 0, 1, 0, 0, 0], "malformed tree at byte 5: a node has an unknown name"),
-        (&[1, 1, 1, b'a', 1, 1, 0, 0], "malformed tree at byte 6: a node is above the root"),
-        (&[1, 0, 0, 0], "malformed tree at byte 3: unexpected bytes after the end of the tree"),
+        (&[][..], "the encoded call tree is malformed at byte 0: unexpected end of input"),
+        (&[2], "the encoded call tree is malformed at byte 1: unknown format version"),
+        (&[1, 9], "the encoded call tree is malformed at byte 2: a count exceeds the remaining input"),
+        (&[1, 1, 1, 0xff, 0], "the encoded call tree is malformed at byte 3: a name is not UTF-8"),
+        (&[1, 0, 1, 0, 0, 0], "the encoded call tree is malformed at byte 5: a node has an unknown name"),
+        (&[1, 1, 1, b'a', 1, 1, 0, 0], "the encoded call tree is malformed at byte 6: a node is above the root"),
+        (&[1, 0, 0, 0], "the encoded call tree is malformed at byte 3: unexpected bytes after the end of the tree"),
     ] {
         assert_eq!(Tree::decode(bytes).unwrap_err().to_string(), what);
     }

@@ -339,7 +339,10 @@ impl<'a> Input<'a> {
 
     fn check_count(&self, count: u64, bytes_min: usize) -> Result<usize, Fault> {
         let most = (self.reader.rest.len() / bytes_min).min(u32::MAX as usize);
-        usize::try_from(count).ok().filter(|count| *count <= most).ok_or("a list declares more items than the remaining bytes can hold")
+        usize::try_from(count)
+            .ok()
+            .filter(|count| *count <= most)
+            .ok_or("a list declares more items than the remaining bytes can hold")
     }
 
     fn items<T>(&mut self, bytes_min: usize, item: impl FnMut(&mut Self) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {

@@ -72,7 +72,7 @@ fn short_and_long_bytes_are_damaged() {
     }
     assert_eq!(
         ProfileFrame::decode(&[bytes, vec![0]].concat()),
-        Err(ProfileFrameError::Damaged("unexpected bytes follow its end"))
+        Err(ProfileFrameError::Damaged("unexpected bytes follow the end of the encoded profile"))
     );
 }
 

@@ -176,7 +176,10 @@ impl Create {
             if is_person {
                 let preview = preview(&queries, start.is_some()).await;
                 show_warnings(&client);
-                ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "the deletion was not confirmed, so nothing was deleted");
+                ensure!(
+                    is_confirmed(&preview, std::io::stdin().lock())?,
+                    "the deletion was not confirmed, so nothing was deleted"
+                );
             } else if is_everything(&selector) {
                 bail!(
                     "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete them"

@@ -167,7 +167,9 @@ impl Remove {
     async fn check_grace(&self, api: &Api, grace: Duration) -> anyhow::Result<()> {
         let erases = format!("this erases all data of {} after {}", self.name, format_duration(grace));
         if grace < UNCONFIRMED_GRACE_MIN {
-            bail!(ExitError::Usage(format!("{erases}, permanently: repeat the command with --yes to confirm this short grace period")));
+            bail!(ExitError::Usage(format!(
+                "{erases}, permanently: repeat the command with --yes to confirm this short grace period"
+            )));
         }
         let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
         let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));

@@ -108,9 +108,9 @@ fn counted(outcome: &str) -> Vec<String> {
 async fn a_profile_comes_back_once_or_it_is_told() {
     let of = async |copies| Case::new(Server { copies, ..Server::default() }).await.round().await;
     assert_eq!(of(1).await, (Ok(()), counted("found")));
-    let missing = "the server acknowledged the new profile of 2026-11-22 15:00:00, but a query does not find it";
+    let missing = "the server acknowledged the new profile of 2026-11-22 15:00:00, but a query does not find it: the canary's test profile may be lost";
     assert_eq!(of(0).await, (Err(missing.to_owned()), counted("missing")));
-    let doubled = "the new profile of 2026-11-22 15:00:00 has the value 21200246, not 10600123";
+    let doubled = "the new profile of 2026-11-22 15:00:00 has the value 21200246, not 10600123 as the canary pushed it";
     assert_eq!(of(2).await, (Err(doubled.to_owned()), counted("wrong")));
 }
 

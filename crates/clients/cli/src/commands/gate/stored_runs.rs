@@ -71,7 +71,8 @@ impl<'a> StoredRuns<'a> {
         for ((folder, build), paths) in folders.into_iter().zip(BUILDS).zip(&mut paths) {
             let labels = [("service_name", "benchmark"), ("build", build)];
             let sent = Push::send_runs(folder, &labels, kind, target).await;
-            let sent = sent.with_context(|| format!("cannot read the profiles of the {build} build from {}", folder.display()))?;
+            let sent = sent
+                .with_context(|| format!("cannot read the profiles of the {build} build from {}", folder.display()))?;
             ensure!(
                 !sent.runs.is_empty(),
                 ExitError::Usage(format!("{} has no profiles in a known format", folder.display()))
@@ -144,7 +145,11 @@ impl<'a> StoredRuns<'a> {
                 run.filtered = to_tree(&report.callees);
             }
             let has_samples = builds[side].iter().any(|run| run.filtered.total() > 0);
-            ensure!(has_samples, "{} has no samples of this profile type that pass the stack filter", self.folders[side].display());
+            ensure!(
+                has_samples,
+                "{} has no samples of this profile type that pass the stack filter",
+                self.folders[side].display()
+            );
         }
         Ok(Builds { runs: builds, setup, skipped })
     }

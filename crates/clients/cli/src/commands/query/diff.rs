@@ -61,7 +61,10 @@ pub(super) async fn show(
     for (name, queries, side) in [("baseline", base, &found.baseline), ("candidate", queries, &found.candidate)] {
         if side.profiles == 0 {
             let of = format!("{} from {}", queries.selector, show_range(queries.range));
-            ensure!(gate.fail_over.is_none(), "the {name} has no profiles, so the growth limit of --fail-over was not checked: {of}");
+            ensure!(
+                gate.fail_over.is_none(),
+                "the {name} has no profiles, so the growth limit of --fail-over was not checked: {of}"
+            );
             print_to_stderr(&format!("flamelake: the {name} has no profiles: {of}"));
         }
     }

@@ -115,7 +115,10 @@ fn parse(text: &str) -> anyhow::Result<Vec<Entry>> {
     // not allow comments inside it.
     let lines: Vec<&str> =
         text.lines().map(|line| if line.trim_start().starts_with('#') { "" } else { line }).collect();
-    ensure!(lines.iter().any(|line| !line.trim().is_empty()), "the file lists no targets: add the addresses of the programs to scrape");
+    ensure!(
+        lines.iter().any(|line| !line.trim().is_empty()),
+        "the file lists no targets: add the addresses of the programs to scrape"
+    );
     Ok(serde_yaml_ng::from_str::<Entries>(&lines.join("\n"))?.0)
 }
 
@@ -133,7 +136,10 @@ pub(super) fn list(
         entries.extend(read().with_context(|| format!("--targets {}", file.display()))?);
     }
     ensure!(!entries.is_empty(), "the file lists no targets: add the addresses of the programs to scrape");
-    ensure!(entries.len() <= TARGETS_MAX, "there are more than {TARGETS_MAX} targets, which is the limit of flamelake scrape: use Grafana Alloy for more programs");
+    ensure!(
+        entries.len() <= TARGETS_MAX,
+        "there are more than {TARGETS_MAX} targets, which is the limit of flamelake scrape: use Grafana Alloy for more programs"
+    );
     let beside_file = |path: PathBuf| file.and_then(Path::parent).map_or(path.clone(), |folder| folder.join(path));
     let mut targets = Vec::new();
     let mut seen = BTreeSet::new();

@@ -46,7 +46,10 @@ impl Arguments {
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             let Some(name) = flag_name(argument) else {
-                ensure!(all.statement.is_none(), "unexpected second argument {argument}: put the whole statement in quotes");
+                ensure!(
+                    all.statement.is_none(),
+                    "unexpected second argument {argument}: put the whole statement in quotes"
+                );
                 all.statement = Some(argument.clone());
                 continue;
             };
@@ -66,8 +69,9 @@ impl Arguments {
                 "until" => all.until_ms = Some(time(&value()?)?),
                 _ => {
                     all.flags.push(argument.clone());
-                    let spec =
-                        server_key_specs.iter().find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
+                    let spec = server_key_specs
+                        .iter()
+                        .find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
                     let stands_alone = spec.is_some_and(|spec| spec.kind == "bool");
                     if !argument.contains('=') && !stands_alone {
                         all.flags.extend(rest.next().cloned());

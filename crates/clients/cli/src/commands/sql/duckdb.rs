@@ -156,7 +156,9 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
 async fn run_with_csv_filter(mut command: Command) -> anyhow::Result<ExitStatus> {
     command.stdout(Stdio::piped());
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
-    let csv = File::from(running.stdout.take().context("internal error: cannot capture DuckDB's standard output")?.into_owned_fd()?);
+    let csv = File::from(
+        running.stdout.take().context("internal error: cannot capture DuckDB's standard output")?.into_owned_fd()?,
+    );
     let copying = flamelake_runtime::spawn_blocking(move || {
         let out = std::io::stdout();
         let is_terminal = out.is_terminal();
